@@ -831,6 +831,9 @@ void listener_command_done(struct listener *l,
     /* A result follows the events before it, but a session's renewal must not depend on them. */
     if (!batched || result->code != LOCK_OK)
         events_catch_up(l->config.events, c->sub);
+    /* A client takes a result's index to mean that it knows every break of its locks until then. */
+    if (c->sub != NULL && c->sub->is_behind)
+        index = 0;
     struct buf *out = conn_out(c);
     if (out == NULL)
         return;

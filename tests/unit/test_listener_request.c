@@ -384,6 +384,24 @@ static void test_only_the_result_of_a_keepalive_overtakes_pending_events(void **
     }
 }
 
+static void test_result_that_overtakes_events_has_no_index(void **state)
+{
+    struct listener_test t;
+    struct raw r;
+    const Hf__NodeFrame *f;
+    (void)state;
+    begin_behind(&t, &r);
+    lt_send_command(&r, 6, LOCK_OP_SESSION_KEEPALIVE);
+    assert_true(net_run(&t.net, one_submitted, &t, 2000));
+    done(&t, 0, LOCK_OK);
+    do
+        f = lt_receive(&t, &r);
+    while (f->body_case != HF__NODE_FRAME__BODY_RESULT);
+    assert_int_equal(f->result->index, 0);
+    raw_close(&r);
+    lt_end(&t);
+}
+
 static void test_new_subscription_follows_the_pending_events_of_the_old_one(void **state)
 {
     struct listener_test t;
@@ -487,6 +505,7 @@ int main(void)
         cmocka_unit_test(test_events_keep_their_order),
         cmocka_unit_test(test_events_resume),
         cmocka_unit_test(test_only_the_result_of_a_keepalive_overtakes_pending_events),
+        cmocka_unit_test(test_result_that_overtakes_events_has_no_index),
         cmocka_unit_test(test_new_subscription_follows_the_pending_events_of_the_old_one),
         cmocka_unit_test(test_client_whose_pending_events_are_dropped_is_disconnected),
         cmocka_unit_test(test_old_clients_receive_no_small_file_events),
