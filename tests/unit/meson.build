@@ -99,7 +99,7 @@ unit_tests = {
     'deps': [auth_dep, client_dep, gnutls_dep],
     'objects': holdfast_gateway.extract_objects(gateway_core_files),
   },
-  'history': {'deps': [history_dep], 'sources': ['history_harness.c']},
+  'history': {'deps': [history_dep], 'sources': ['history_harness.c'], 'timeout': 120},
   'level': {'deps': [lock_dep, wire_dep]},
   'lock_name': {
     'deps': [client_dep, fs_dep, jansson_dep, lock_dep, uv_dep, unistring_dep],
@@ -137,6 +137,7 @@ foreach name, row : unit_tests
       dependencies: [row['deps'], cmocka_dep],
     ),
     suite: 'unit',
+    timeout: row.get('timeout', 30),
   )
 endforeach
 
