@@ -1,6 +1,7 @@
 #include "fs/loss/job_signal.h"
 
 #include "fs/loss/freeze.h"
+#include "fs/sys/signaled.h"
 
 #include <signal.h>
 
@@ -9,13 +10,25 @@ static bool freezes(const struct job_signal *s)
     return s->search.signal == SIGSTOP && s->fs->options->lost_freeze;
 }
 
+static void send_once(const struct job_signal *s, struct process_id member, uint32_t uid)
+{
+    struct signal_queue *queue = &s->fs->signals;
+    uint64_t deadline_boot_ns =
+        s->search.signal == s->fs->options->lost_signal ? s->deadline_boot_ns : 0;
+    if (signaled_has_expiry(member, deadline_boot_ns))
+        return;
+    signal_queue_send(queue, member, uid, s->search.signal);
+    if (STAILQ_EMPTY(&queue->pending)) /* A pending signal does not survive a crash. */
+        signaled_add_expiry(member, deadline_boot_ns);
+}
+
 static void visit(void *arg, struct process_id member, uint32_t uid)
 {
     const struct job_signal *s = arg;
     if (freezes(s))
         freeze_process(s->fs, member, uid);
     else if (s->search.signal != 0)
-        signal_queue_send(&s->fs->signals, member, uid, s->search.signal);
+        send_once(s, member, uid);
     if (s->kill_boot_ns != 0)
         grace_begin(s->fs, member, uid, s->cause, s->kill_boot_ns);
 }

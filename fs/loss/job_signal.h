@@ -11,6 +11,8 @@ struct job_signal {
     struct job_search search;
     enum grace_cause cause;
     uint64_t kill_boot_ns; /* The end of the grace period; 0 if there is none. */
+    /* The deadline of the lost locks, or 0 to signal even a process that knows of their expiry. */
+    uint64_t deadline_boot_ns;
 };
 
 /* @number: the signal, or 0 to send none. */

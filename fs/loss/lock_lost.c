@@ -79,6 +79,7 @@ static void signal_session(struct fs *fs)
     if (!job_signal_is_enabled(fs) || fs->lock_files == NULL)
         return;
     job_signal_begin_loss(&s, fs, GRACE_SESSION, client_session_grace_end_boot_ns(fs->client));
+    s.deadline_boot_ns = client_info(fs->client).session_deadline_boot_ns;
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         FOREACH_OWNER(l, f) {
             if (!lock_owner_holds(l) || l->lost)
@@ -312,6 +313,13 @@ bool lock_lost_stops_walk(const struct fuse_request *r, uint64_t inode)
     return true;
 }
 
+static uint64_t last_deadline_boot_ns(const struct client_lease *lease)
+{
+    struct client_lease_state state = client_lease_state(lease);
+    bool is_capped = state.cap_boot_ns != 0 && state.cap_boot_ns < state.until_boot_ns;
+    return is_capped ? state.cap_boot_ns : state.until_boot_ns;
+}
+
 void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause)
 {
     if (job_signal_is_enabled(fs)) {
@@ -320,6 +328,7 @@ void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause)
         job_signal_begin_loss(
             &s, fs, GRACE_LOCK,
             h->deadline != NULL ? client_lease_grace_end_boot_ns(h->deadline, h->grace_ms) : 0);
+        s.deadline_boot_ns = h->deadline != NULL ? last_deadline_boot_ns(h->deadline) : 0;
         (void)job_signal_lease(&s, h);
         job_signal_end(&s);
     }

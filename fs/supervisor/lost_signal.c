@@ -3,6 +3,7 @@
 #include "fs/lease/lease_table.h"
 #include "fs/state/record_fields.h"
 #include "fs/sys/job.h"
+#include "fs/sys/signaled.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/client/deadline.h"
@@ -229,14 +230,20 @@ struct sender {
     struct job_search search;
     struct holders *holders;
     uint64_t kill_boot_ns; /* The end of the grace period; 0 if there is none. */
+    /* The deadline of the lost lock, or 0 to signal even a process that knows of its expiry. */
+    uint64_t deadline_boot_ns;
 };
 
 static void visit(void *arg, struct process_id member, uint32_t uid)
 {
     const struct sender *s = arg;
-    int r = process_signal(member, uid, s->search.signal);
-    LOG_WARN("signaling the holder of a lock that was lost while the mount had no daemon",
-             "pid=%u signal=%d result=%d", member.pid, s->search.signal, r);
+    if (!signaled_has_expiry(member, s->deadline_boot_ns)) {
+        int r = process_signal(member, uid, s->search.signal);
+        if (r == 0)
+            signaled_add_expiry(member, s->deadline_boot_ns);
+        LOG_WARN("signaling the holder of a lock that was lost while the mount had no daemon",
+                 "pid=%u signal=%d result=%d", member.pid, s->search.signal, r);
+    }
     if (s->kill_boot_ns != 0)
         schedule_kill(s->holders, (struct scheduled_kill){s->kill_boot_ns, member, NULL, uid});
 }
@@ -267,6 +274,7 @@ static void signal_holder(struct sender *s, size_t index, bool mount_ends, uint6
      * that may resume. Otherwise kill the holder. */
     if (o->lost_freeze)
         number = holder->kind == HOLDER_SESSION && !mount_ends ? SIGSTOP : SIGKILL;
+    s->deadline_boot_ns = o->lost_freeze ? 0 : holder->deadline_boot_ns;
     s->kill_boot_ns =
         o->grace_ms != 0 && number != SIGKILL
             ? deadline_grace_end(holder->deadline_boot_ns, now_boot_ns, holder->grace_ms)

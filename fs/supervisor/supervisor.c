@@ -573,6 +573,8 @@ static void upgrade(struct supervisor *k)
  * errno. */
 static int start_in_time(struct supervisor *k, int *ret_status)
 {
+    /* The new daemon would otherwise find the same expired locks at the same moment. */
+    lost_signal_send_expired(&k->holders, now());
     int r = start(k, ret_status);
     if (r < 0 && k->mounted)
         LOG_WARN("no daemon can be started for the mount: cannot create a process; retrying",

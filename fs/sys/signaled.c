@@ -1,11 +1,20 @@
 #include "fs/sys/signaled.h"
 
+#include "raftstore/base/clock.h"
+
 #include <stdatomic.h>
 #include <sys/mman.h>
+
+struct signaled_expiry {
+    struct process_id id;
+    uint64_t deadline_boot_ns;
+};
 
 static struct ring {
     atomic_size_t n_added;
     struct process_id ids[SIGNALED_MAX];
+    atomic_size_t n_expiries;
+    struct signaled_expiry expiries[SIGNALED_MAX];
 } unshared, *ring = &unshared;
 
 void signaled_share(void)
@@ -53,4 +62,25 @@ void signaled_restore(const uint32_t *pids, const uint64_t *starts, size_t n)
         return;
     for (size_t i = 0; i < n; i++)
         append((struct process_id){pids[i], starts[i]});
+}
+
+void signaled_add_expiry(struct process_id id, uint64_t deadline_boot_ns)
+{
+    /* The values 0 and 1 stand for any deadline that is no longer known. */
+    if (deadline_boot_ns <= 1 || deadline_boot_ns > clock_boot_ns(clock_system()))
+        return;
+    ring->expiries[atomic_fetch_add(&ring->n_expiries, 1) % SIGNALED_MAX] =
+        (struct signaled_expiry){id, deadline_boot_ns};
+}
+
+bool signaled_has_expiry(struct process_id id, uint64_t deadline_boot_ns)
+{
+    size_t n = deadline_boot_ns != 0 ? ring->n_expiries : 0;
+    for (size_t i = 0; i < n && i < SIGNALED_MAX; i++) {
+        const struct signaled_expiry *e = &ring->expiries[i];
+        if (e->deadline_boot_ns == deadline_boot_ns && e->id.pid == id.pid &&
+            process_start_matches(e->id, id.start))
+            return true;
+    }
+    return false;
 }

@@ -30,4 +30,12 @@ void signaled_copy(struct signaled_list *out);
 /* Fill the list from saved state, unless it has entries already. */
 void signaled_restore(const uint32_t *pids, const uint64_t *starts, size_t n);
 
+/* Record that a process has received the `lost=` signal for a lock with this deadline, so that the
+ * supervisor and the daemons report an expiry only once.  Saved state does not include the record.
+ *
+ * Only a deadline that has passed is recorded, because a lock that is lost earlier may share its
+ * deadline with one that is still held. */
+void signaled_add_expiry(struct process_id id, uint64_t deadline_boot_ns);
+bool signaled_has_expiry(struct process_id id, uint64_t deadline_boot_ns);
+
 #endif

@@ -354,8 +354,6 @@ def break_after_session_timeout(options):
             race.gate.pause_queries(a.lock_name("state"))
             call = Call(os.stat, a.path("state"))
             wait_until(lambda: a.lock_name("state") in race.gate.queried)
-            if "replacing a daemon" in Path(race.mounts[0].daemon.log).read_text(encoding="utf-8"):
-                del signals[1:]  # The supervisor of a starved daemon has reported the timeout too.
             race.gate.pause_events()
             race.break_lock(a, "job")
             wait_until(lambda: race.gate.paused_events)

@@ -1,0 +1,54 @@
+"""A lock that expires between two daemons causes one `lost=` signal, although both processes of the mount see it."""
+import os
+import re
+import signal
+from pathlib import Path
+
+from mountlib import daemon_pid, is_running, wait_until
+from races import EXCL, SHORT_TTL_MS, attempt, racing
+
+# seconds: 12
+OPTIONS = None
+
+
+def count_signals(mount):
+    """Read the log, because the kernel merges signals that arrive together."""
+    log = Path(mount.daemon.log).read_text(encoding="utf-8")
+    return len(re.findall(rf"pid={os.getpid()} signal={signal.SIGURG:d} result=0", log))
+
+
+def check_signaled_once(options, acquire):
+    signals = []
+    before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
+    try:
+        with racing("lost=URG," + options, "") as race:
+            mount = race.mounts[0]
+            a, b = race.hosts()
+            fd = acquire(a)
+            pid = daemon_pid(mount)
+            mount.daemon.signal(signal.SIGSTOP)
+            try:
+                os.kill(pid, signal.SIGKILL)
+                wait_until(lambda: not is_running(pid))
+                wait_until(lambda: attempt(b.flock, "job") == "ok")
+            finally:
+                mount.daemon.signal(signal.SIGCONT)
+            wait_until(lambda: attempt(os.fsync, fd) == "ESTALE")
+            race.settle()
+            wait_until(lambda: signals)
+            assert count_signals(mount) == 1
+
+            signals.clear()
+            a.flock("next")
+            race.break_lock(a, "next")
+            wait_until(lambda: signals)
+    finally:
+        signal.signal(signal.SIGURG, before)
+
+
+def test_session_that_expires_between_daemons_causes_one_signal():
+    check_signaled_once(f"session_ttl={SHORT_TTL_MS}ms", lambda host: host.flock("job"))
+
+
+def test_lease_that_expires_between_daemons_causes_one_signal():
+    check_signaled_once(f"ttl={SHORT_TTL_MS}ms", lambda host: host.open("job", EXCL))
