@@ -28,7 +28,8 @@ LANGUAGES = {
     "lease.php": ("", "php lease.php"),
     "lease.rb": ("", "ruby -w lease.rb"),
     "lease.pl": ("", "perl lease.pl"),
-    "Lease.cs": ("dotnet build Lease.cs --source . -p:NuGetAudit=false -o out", "dotnet out/Lease.dll"),
+    "Lease.cs": ("dotnet build Lease.cs --source . -p:TreatWarningsAsErrors=true -p:NuGetAudit=false -o out",
+                 "dotnet out/Lease.dll"),
 }
 
 
