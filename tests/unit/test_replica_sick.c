@@ -70,6 +70,37 @@ static void test_leader_that_refuses_clients_gives_way_only_to_a_better_node(voi
     rig_close(&rig);
 }
 
+/* Submit a command that the followers store after `followers_ms`, and the leader after `leader_ms`.
+ * Return: true if the leader has asked a follower to take over by then. */
+static bool gives_way_during_write(unsigned followers_ms, unsigned leader_ms)
+{
+    bool gives_way = false;
+    rig_open(&rig, &three);
+    rig_ready(&rig);
+    rig.hold_writes = true;
+    struct replica_view v = replica_view(rig.r);
+    assert_int_equal(rig_submit(&rig, 1), REPLICA_OK);
+    for (unsigned ms = 0; ms < leader_ms && !gives_way; ms += 10) {
+        rig_forget(&rig);
+        for (uint64_t id = 2; id <= 3; id++) {
+            uint64_t index = ms < followers_ms ? v.last_index : replica_view(rig.r).last_index;
+            rig_append_result(&rig, id, v.term, 0, index);
+            receive_checkup(id, (Hf__Checkup){.write_ms = followers_ms});
+        }
+        rig_pass(&rig, 10);
+        gives_way = rig_count(&rig, HF__PEER_FRAME__BODY_TIMEOUT_NOW) > 0;
+    }
+    rig_close(&rig);
+    return gives_way;
+}
+
+static void test_slow_leader_gives_way_only_to_much_faster_followers(void **state)
+{
+    (void)state;
+    assert_false(gives_way_during_write(2500, 3000));
+    assert_true(gives_way_during_write(100, 3000));
+}
+
 /* Both followers respond, but have stored only the entries up to `index`. */
 static void pass_one_slow_sync(uint64_t index)
 {
@@ -141,6 +172,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_entry_is_sent_again_only_after_a_rejection),
         cmocka_unit_test(test_leader_that_refuses_clients_gives_way_only_to_a_better_node),
+        cmocka_unit_test(test_slow_leader_gives_way_only_to_much_faster_followers),
         cmocka_unit_test(test_transfer_under_load_waits_for_slow_disks),
         cmocka_unit_test(test_announced_time_counts_only_after_entries_of_its_term),
         cmocka_unit_test(test_corrected_clock_does_not_raise_tokens),
