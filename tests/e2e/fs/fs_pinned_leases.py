@@ -248,6 +248,16 @@ def test_lock_is_lost_if_the_first_command_times_out():
         wait_until(lambda: not b.names())
 
 
+def test_first_command_stops_waiting_before_its_lease_can_expire():
+    """The session and the call's own timeout outlast the test, so only the TTL can end the wait."""
+    with racing(f"ttl={SHORT_TTL_MS}ms,session_ttl=10m,timeout=10m", "") as race:
+        a, _ = race.hosts()
+        fd = a.open("job", EXCL)
+        fcntl.flock(fd, TRY)
+        assert outcome(race.gate.start_held(os.write, fd, b"renew")) == "ETIMEDOUT"
+        assert attempt(os.fsync, fd) == "ESTALE"
+
+
 def test_renewal_fails_after_the_lease_became_a_file():
     def check(habit):
         a, b = race.hosts()
