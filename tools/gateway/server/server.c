@@ -278,8 +278,9 @@ static void on_sweep(uv_timer_t *timer)
     struct server *s = timer->data;
     conns_sweep(&s->conns);
     /* Run libmicrohttpd periodically.  After running out of file descriptors, it resumes accepting
-     * connections only in its next MHD_run(). */
-    http_loop_due(&s->http);
+     * connections only in its next MHD_run().  http_loop_due() would announce progress, and
+     * libmicrohttpd would then poll every stalled TLS handshake in a new burst. */
+    http_loop_run(&s->http);
 }
 
 /* ---- Start and stop ---------------------------------------------------------------------- */
