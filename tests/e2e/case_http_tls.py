@@ -60,12 +60,6 @@ def stat_of(g):
     return stat[0], (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def cpu_time_in_a_second(g):
-    before = stat_of(g)[1]
-    time.sleep(1)
-    return stat_of(g)[1] - before
-
-
 # An alert of 1.2's records: fatal, protocol_version.
 OLD_VERSION = re.compile(rb"\x15\x03[\x00-\x03]\x00\x02\x02\x46")
 
@@ -124,8 +118,10 @@ def tls(t, c):
         h.sendall(b"\x16\x03\x01\x02\x00\x01")
     equal(g.get("/locks/tls/x").status, 200, "others work")
     wait_for("the gateway to sleep during stalled handshakes", 60, lambda: stat_of(g)[0] == "S")
-    # Under ASan, the first seconds cost more, because each allocation touches new pages.
-    check(any(cpu_time_in_a_second(g) < 0.2 for _ in range(5)), "stalled handshakes keep the gateway busy")
+    before = stat_of(g)[1]
+    time.sleep(1)
+    used = stat_of(g)[1] - before
+    check(used < 0.2, f"stalled handshakes used {used:.2f} s of CPU time")
 
     waiter = g.send_acquire("tls/x", "you", wait=600)
     wait_for("the waiter", 60, lambda: g.get("/locks/tls/x").json["waiters"] == 1)
