@@ -11,12 +11,9 @@ data and the certificates.  The real cloud-init reads the user data.
 import contextlib
 import os
 import subprocess
-import sys
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from booted import Booted  # noqa: E402
-from cluster import Skip, check, equal, run_case, wait_for  # noqa: E402
+from booted import Booted
+from cluster import Skip, check, equal, run_case, wait_for
 
 LIMIT_S = 300  # Long enough for a busy machine.
 FILES = ["ca.crt", "tls.crt", "tls.key"]

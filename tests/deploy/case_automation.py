@@ -6,19 +6,17 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
 import yaml
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from advice import Operator  # noqa: E402
-from cluster import Missing, check, equal, run_case, wait_for  # noqa: E402
-from download import online  # noqa: E402
-from machines import Machines  # noqa: E402
-from typist import commands, roles  # noqa: E402
+from advice import Operator
+from cluster import Missing, check, equal, run_case, wait_for
+from download import online
+from machines import Machines
+from typist import commands, roles
 
+E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
 EXAMPLES = Path(E2E, "../../packaging/automation").resolve()
 HOSTS = ["a", "b", "c", "web1", "web2", "gw"]
 INVENTORY = "[holdfast_nodes]\na\nb\nc\n[holdfast_mounts]\nweb1\nweb2\n[holdfast_gateways]\ngw\n"

@@ -3,16 +3,12 @@
 # seconds: 90
 # sanitized: no
 import json
-import os
-import sys
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from certificates.case_cert_renewal import expire  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
-from recovery.case_backup import CA, COPY, DATA, REINSTALL, RESTORE, STOP, use  # noqa: E402
-from typist import Typist, commands, roles  # noqa: E402
+from certificates.case_cert_renewal import expire
+from cluster import check, equal, run_case
+from machines import Machines
+from recovery.case_backup import CA, COPY, DATA, REINSTALL, RESTORE, STOP, use
+from typist import Typist, commands, roles
 
 POLICY = {"version": 1,
           "roles": {"all": {"allow": [{"verbs": ["read", "acquire", "break", "admin"], "paths": ["/"]}]}},

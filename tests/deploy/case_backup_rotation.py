@@ -2,15 +2,10 @@
 """Surviving hosts return and renew their certificates after the restore of a backup from before a CA rotation."""
 # seconds: 90
 # sanitized: no
-import os
-import sys
-
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
-from recovery.case_backup import CA, REINSTALL, RESTORE, STOP, use  # noqa: E402
-from typist import Typist, commands  # noqa: E402
+from cluster import check, equal, run_case
+from machines import Machines
+from recovery.case_backup import CA, REINSTALL, RESTORE, STOP, use
+from typist import Typist, commands
 
 HOSTS = ["a", "b", "web1"]
 

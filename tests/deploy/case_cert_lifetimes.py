@@ -7,14 +7,11 @@ rejoins with a join token.  tests/deploy/packages passes a root file system with
 # sanitized: no
 import contextlib
 import json
-import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from booted import Booted  # noqa: E402
-from case_invitations import attach, connect  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
+from booted import Booted
+from case_invitations import attach, connect
+from cluster import check, equal, run_case, wait_for
 
 LIFETIME_S = 60
 NAMES = ["second", "third", "first", "web1", "web2"]  # The first in the list has the bridge, and stays on.

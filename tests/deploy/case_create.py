@@ -4,13 +4,9 @@ join."""
 # seconds: 10
 # sanitized: no
 import json
-import os
-import sys
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from booted import Booted  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
+from booted import Booted
+from cluster import check, equal, run_case, wait_for
 
 UNIT = "holdfast-invitations.service"
 PLACE = "/usr/local/lib/systemd/system"

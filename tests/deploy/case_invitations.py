@@ -5,13 +5,10 @@ The shipped units are unmodified, and the nodes and mounts use TLS."""
 # seconds: 30
 # sanitized: no
 import json
-import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from booted import Booted  # noqa: E402
-from cluster import equal, run_case, wait_for  # noqa: E402
+from booted import Booted
+from cluster import equal, run_case, wait_for
 
 MOUNT_CONFIG = "/etc/holdfast/mounts/locks.conf"
 

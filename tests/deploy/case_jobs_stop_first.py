@@ -6,15 +6,13 @@ Host b runs every job, while host a waits to run the same ones.  Each job append
 # sanitized: no
 import os
 import subprocess
-import sys
 import time
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "tests/e2e"), str(ROOT / "tests/e2e/lib")]
-from booted import Booted  # noqa: E402
-from cluster import Missing, check, equal, run_case, wait_for  # noqa: E402
+from booted import Booted
+from cluster import Missing, check, equal, run_case, wait_for
 
+ROOT = Path(__file__).resolve().parents[2]
 UNITS = r"holdfast-mount@locks 'holdfast-mount@srv-pid\x2dfiles'"
 # Usage: work NAME [HOW].  After SIGTERM, the work needs another second, or never ends if /root/stubborn exists.
 WORK = """#!/usr/bin/python3

@@ -6,12 +6,9 @@ executable, as in a container, and 0.1.0 mounts, which the signal would terminat
 import os
 import shutil
 import subprocess
-import sys
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import released  # noqa: E402
-from cluster import equal, run_case  # noqa: E402
+import released
+from cluster import equal, run_case
 
 POSTINST = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "packaging", "debian",
                         "holdfast.postinst")

@@ -3,13 +3,8 @@
 still unmounts, and a killed mount stays dead until it is restarted."""
 # seconds: 20
 # sanitized: no
-import os
-import sys
-
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from booted import Booted  # noqa: E402
-from cluster import equal, run_case, wait_for  # noqa: E402
+from booted import Booted
+from cluster import equal, run_case, wait_for
 
 UNIT = "holdfast-mount@locks"
 N = 100

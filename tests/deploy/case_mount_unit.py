@@ -4,13 +4,8 @@ systemd keeps both the new daemon and the mount.  Stopping the unit unmounts cle
 death of the supervisor."""
 # seconds: 10
 # sanitized: no
-import os
-import sys
-
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from booted import Booted  # noqa: E402
-from cluster import equal, run_case, wait_for  # noqa: E402
+from booted import Booted
+from cluster import equal, run_case, wait_for
 
 UNIT = "locks.mount"
 FIELD = "sed -n 's/^{}=//p' /locks/.holdfast/status"

@@ -4,14 +4,12 @@
 # sanitized: no
 import os
 import re
-import sys
+
+import pages
+from booted import Booted
+from cluster import check, equal, run_case, wait_for
 
 E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import pages  # noqa: E402
-from booted import Booted  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-
 PAGE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "guides", "run.md")
 MAN_PAGE = os.path.join(E2E, "..", "..", "packaging", "man", "holdfast-run.1")
 REPORT = "#!/bin/sh\necho ran >>/root/ran\n"

@@ -9,14 +9,10 @@ build.  DIR is not modified.
 """
 # seconds: 40
 # sanitized: no
-import os
 import signal
-import sys
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from booted import Booted  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
+from booted import Booted
+from cluster import check, equal, run_case, wait_for
 
 UNITS = ["holdfastd", "holdfast-gateway", "holdfast-mount@locks"]
 # In tenths of a `systemd-analyze security` score; 100 means unprotected.  A mount must be visible to all processes, so

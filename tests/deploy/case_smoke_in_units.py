@@ -6,14 +6,12 @@ shipped unit, with a real systemd.  case_invitations.py covers the fourth unit."
 import glob
 import os
 import shutil
-import sys
+
+from booted import Booted
+from cluster import PROGRAMS, check, run_case
+from seed import SEED
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-sys.path.insert(0, os.path.join(ROOT, "tests", "e2e", "lib"))
-from booted import Booted  # noqa: E402
-from cluster import PROGRAMS, check, run_case  # noqa: E402
-from seed import SEED  # noqa: E402
-
 CHECKOUT = "/srv/checkout"  # A copy, because the machine does not see the host's /root and /tmp.
 NEEDED = ["tests/smoke", "tests/deploy", "tests/differential", "tests/e2e/lib", "packaging/man"]
 EXCLUDED = "tests/smoke/case_isolation.py"  # Tests the test runner, not the daemons.
@@ -22,6 +20,7 @@ EXCLUDED = "tests/smoke/case_isolation.py"  # Tests the test runner, not the dae
 def copy_tests(t, m):
     for directory in NEEDED:
         shutil.copytree(os.path.join(ROOT, directory), f"{m.root}{CHECKOUT}/{directory}")
+    shutil.copy(os.path.join(ROOT, "tests/python"), f"{m.root}{CHECKOUT}/tests")
     worker = f"{m.root}{CHECKOUT}/build/{PROGRAMS['differential_worker'][0]}"
     os.makedirs(os.path.dirname(worker))
     shutil.copy(t.program("differential_worker"), worker)
@@ -35,7 +34,7 @@ def main(t):
         copy_tests(t, m)
         for case in [*cases, "tests/deploy/mount_features.py"]:
             done = m.run(f"cd {CHECKOUT}; HOLDFAST_TEST_DIR=/tmp HOLDFAST_TEST_SEED={SEED} "
-                         f"/usr/bin/python3 tests/e2e/lib/units.py {case} build", status=None, seconds=400)
+                         f"tests/python tests/e2e/lib/units.py {case} build", status=None, seconds=400)
             if done.returncode != 0:
                 failures.append(f"{case}: exit status {done.returncode}\n{done.stdout}{done.stderr}")
         check(not failures, "\n".join(failures))

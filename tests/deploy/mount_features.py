@@ -5,13 +5,11 @@ case_smoke_in_units.py runs this script with every daemon in its unit."""
 import os
 import signal
 import subprocess
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", path) for path in ("e2e/lib", "smoke")]
-from cluster import Process, check, equal, run_case, wait_for  # noqa: E402
-from inotify import CREATE, DELETE, DELETE_SELF, Inotify  # noqa: E402
-from jobs import USER, as_user, install, replace_daemon  # noqa: E402
-from smokelib import LIMIT_S, PATIENT, assert_held, flock, start_waiter  # noqa: E402
+from cluster import Process, check, equal, run_case, wait_for
+from inotify import CREATE, DELETE, DELETE_SELF, Inotify
+from jobs import USER, as_user, install, replace_daemon
+from smokelib import LIMIT_S, PATIENT, assert_held, flock, start_waiter
 
 
 def inotify_reports_remote_changes(c, a, b):

@@ -12,17 +12,15 @@ import json
 import os
 import shutil
 import subprocess
-import sys
+
+from booted import Booted
+from case_cert_lifetimes import invite
+from case_invitations import connect
+from cluster import Failed, check, equal, run_case, wait_for
+from released import RELEASES
+from upgrade_services import APT
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-sys.path.insert(0, os.path.join(ROOT, "tests", "e2e", "lib"))
-from booted import Booted  # noqa: E402
-from case_cert_lifetimes import invite  # noqa: E402
-from case_invitations import connect  # noqa: E402
-from cluster import Failed, check, equal, run_case, wait_for  # noqa: E402
-from released import RELEASES  # noqa: E402
-from upgrade_services import APT  # noqa: E402
-
 LIBRARY = "tools/clients/python"
 # Each command waits for a lock, and runs its arguments while it holds the lock.
 MOUNT_LOCKERS = {"flock": "flock /locks/{}", "run": "holdfast run /locks/{} --"}

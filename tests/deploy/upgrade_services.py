@@ -5,14 +5,10 @@
 
 DIR is a Debian system with Holdfast installed and newer packages in /home/new/holdfast/new.  It is not modified.
 """
-import os
 import subprocess
-import sys
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from booted import Booted  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
+from booted import Booted
+from cluster import check, equal, run_case, wait_for
 
 ADDRESS = "10.99.0.1"
 SERVICES = ["holdfastd", "holdfast-invitations", "holdfast-mount@locks"]

@@ -8,15 +8,14 @@ import argparse
 import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import Cluster, Test, check, run_case  # noqa: E402
-from default.generator import WEIGHTS as DEFAULT_WEIGHTS  # noqa: E402
-from differences import check_manual  # noqa: E402
-from generate import WEIGHTS  # noqa: E402
-from search import Search, replay  # noqa: E402
-from steps import SYNTAX, Sequence, parse  # noqa: E402
-from trial import Setup, Statistics  # noqa: E402
-from workers import Pool  # noqa: E402
+from cluster import Cluster, Test, check, run_case
+from default.generator import WEIGHTS as DEFAULT_WEIGHTS
+from differences import check_manual
+from generate import WEIGHTS
+from search import Search, replay
+from steps import SYNTAX, Sequence, parse
+from trial import Setup, Statistics
+from workers import Pool
 
 OPTION_SETS = ("files", "files,persist", "default")
 PATIENT = "ttl=10m,session_ttl=10m,timeout=10m"  # No lock expires because the machine is slow.

@@ -4,13 +4,8 @@
 With a regular expression as its argument, the test runs all cells whose names match it instead."""
 # seconds: 80
 # sanitized: no
-import os
-import sys
-
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "dead_clients"), os.path.join(HERE, "lib")]
-from cluster import run_case  # noqa: E402
-from matrix import run_matrix  # noqa: E402
+from cluster import run_case
+from dead_clients.matrix import run_matrix
 
 if __name__ == "__main__":
     run_case(run_matrix)

@@ -1,18 +1,15 @@
 #!/usr/bin/python3
 """POST /locks/acquire-all, the `repeated` member of acquire responses, null members, and GET /."""
 # seconds: 10
-import os
-import sys
 from urllib.parse import urljoin
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import PATIENT, Gateway, problem, read_answer, request  # noqa: E402
-from gateways import case_fleetlock  # noqa: E402
-from gateways.case_http_any import SECONDS, body, holders, wait_queued  # noqa: E402
-from leader import STABLE_LEADER  # noqa: E402
-from released import RELEASES, programs, with_programs  # noqa: E402
-from wire import decode, one  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from gateway import PATIENT, Gateway, problem, read_answer, request
+from gateways import case_fleetlock
+from gateways.case_http_any import SECONDS, body, holders, wait_queued
+from leader import STABLE_LEADER
+from released import RELEASES, programs, with_programs
+from wire import decode, one
 
 
 def take(g, names, owner, **more):

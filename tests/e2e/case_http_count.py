@@ -1,17 +1,14 @@
 #!/usr/bin/python3
 """Several locks of a pool over HTTP, through two gateways, and the limit of a semaphore."""
 # seconds: 5
-import os
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import PATIENT, Events, Gateway, problem, read_answer  # noqa: E402
-from gateways.case_http_any import SECONDS, holders, send, take, wait_queued  # noqa: E402
-from gateways.case_http_wait import DAY, queued, remaining_s, ticket  # noqa: E402
-from leader import STABLE_LEADER  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from gateway import PATIENT, Events, Gateway, problem, read_answer
+from gateways.case_http_any import SECONDS, holders, send, take, wait_queued
+from gateways.case_http_wait import DAY, queued, remaining_s, ticket
+from leader import STABLE_LEADER
 
 
 def pool(prefix, n=3):

@@ -2,12 +2,8 @@
 """Tree locks over HTTP: a conflict names the blocking lock and its holder, in every protocol.  Also tests two shared
 holders that both upgrade."""
 # seconds: 8
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import PATIENT, SHORT_TTL, Gateway, problem, read_answer, request  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from gateway import PATIENT, SHORT_TTL, Gateway, problem, read_answer, request
 
 TREE = "deploy/.holdfast"
 

@@ -6,11 +6,9 @@ import os
 import re
 import struct
 import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from cluster import check, equal, run_case, wait_for  # noqa: E402
+from cluster import check, equal, run_case, wait_for
 
 WAITED_LONG = 55  # Seconds.  Membership commands time out after 60 unless they fail earlier.
 

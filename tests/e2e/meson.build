@@ -35,8 +35,9 @@ shared_library(
 )
 # These tests use no compiled code, so one build configuration is enough.
 if get_option('b_sanitize') == 'none'
-  test('catalog', find_program('test_catalog.py'), suite: 'unit')
-  test('pages', find_program('test_pages.py'), suite: 'unit')
+  modules = {'PYTHONPATH': meson.current_source_dir() / 'lib'}
+  test('catalog', find_program('test_catalog.py'), env: modules, suite: 'unit')
+  test('pages', find_program('test_pages.py'), env: modules, suite: 'unit')
 endif
 
 test(

@@ -1,12 +1,9 @@
 #!/usr/bin/python3
 """Check that tests/cases describes and selects every end-to-end test."""
-import os
-import sys
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from catalog import E2E, UnknownName, entries, groups, select  # noqa: E402
-from released import RELEASES  # noqa: E402
+from catalog import E2E, UnknownName, entries, groups, select
+from released import RELEASES
 
 ENTRIES = entries()
 

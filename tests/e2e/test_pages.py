@@ -1,12 +1,9 @@
 #!/usr/bin/python3
 """Check that lib/pages.py and lib/usage.py detect errors in a documentation page."""
-import os
-import sys
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-import pages  # noqa: E402
-from usage import words_of  # noqa: E402
+import pages
+from usage import words_of
 
 PAGE = """
 # A page

@@ -5,12 +5,10 @@
 import os
 import shutil
 import subprocess
-import sys
+
+from cluster import Missing, equal, run_case
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
-from cluster import Missing, equal, run_case  # noqa: E402
-
 ROOT = os.path.join(HERE, "..", "..")
 RULES = os.path.join(ROOT, "packaging", "prometheus", "holdfast.rules.yml")
 

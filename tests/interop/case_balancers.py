@@ -6,19 +6,15 @@ events, waits, shared connections, timeouts, and gateways that stop or are kille
 import concurrent.futures
 import http.client
 import json
-import os
 import ssl
-import sys
 import threading
 from collections import Counter
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import balancers  # noqa: E402
-from case_http_tls import make_certificate  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import Events, Gateway, problem  # noqa: E402
-from signer import Signer  # noqa: E402
+import balancers
+from case_http_tls import make_certificate
+from cluster import check, equal, run_case, wait_for
+from gateway import Events, Gateway, problem
+from signer import Signer
 
 
 class Client(Gateway):

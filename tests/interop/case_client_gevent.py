@@ -3,16 +3,13 @@
 # seconds: 10
 # sanitized: no
 import importlib.util
-import os
 import sys
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [os.path.join(E2E, "lib"), E2E]
-from case_http_tls import TlsGateway, make_certificate  # noqa: E402
-from client_drivers import ROOT, run  # noqa: E402
-from client_scenarios import start_gateway  # noqa: E402
-from cluster import Missing, run_case  # noqa: E402
-from gateway import PATIENT  # noqa: E402
+from case_http_tls import TlsGateway, make_certificate
+from client_drivers import ROOT, run
+from client_scenarios import start_gateway
+from cluster import Missing, run_case
+from gateway import PATIENT
 
 PATCHES = {"gevent": "import gevent as green, gevent.monkey; green.monkey.patch_all(); join = green.Greenlet.get",
            "eventlet": "import eventlet as green; green.monkey_patch(); join = green.greenthread.GreenThread.wait"}

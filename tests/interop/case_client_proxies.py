@@ -7,20 +7,17 @@ examples get the URL, the CA and the password from the environment."""
 # sanitized: no
 import base64
 import os
-import sys
 from pathlib import Path
 from urllib.parse import quote
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import balancers  # noqa: E402
-from case_http_tls import TlsGateway, make_certificate  # noqa: E402
-from client_drivers import LANGUAGES, LIMIT_S, Driver, Program, build_packages, install, run  # noqa: E402
-from client_examples import EXAMPLES, Candidate, build_examples  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import LONG_TIMEOUT  # noqa: E402
-from released import wait_newest_level  # noqa: E402
-from signer import Signer  # noqa: E402
+import balancers
+from case_http_tls import TlsGateway, make_certificate
+from client_drivers import LANGUAGES, LIMIT_S, Driver, Program, build_packages, install, run
+from client_examples import EXAMPLES, Candidate, build_examples
+from cluster import check, equal, run_case, wait_for
+from gateway import LONG_TIMEOUT
+from released import wait_newest_level
+from signer import Signer
 
 LOGIN = "ci:correct:horse-battery"
 

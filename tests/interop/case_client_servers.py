@@ -8,13 +8,11 @@ import sys
 import urllib.request
 from pathlib import Path
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [os.path.join(E2E, "lib"), E2E]
-from balancers import need  # noqa: E402
-from case_http_tls import TlsGateway, make_certificate  # noqa: E402
-from client_drivers import ROOT, run  # noqa: E402
-from cluster import Process, check, equal, run_case, wait_for  # noqa: E402
-from gateway import PATIENT  # noqa: E402
+from balancers import need
+from case_http_tls import TlsGateway, make_certificate
+from client_drivers import ROOT, run
+from cluster import Process, check, equal, run_case, wait_for
+from gateway import PATIENT
 
 WEB = """
 import holdfast, os

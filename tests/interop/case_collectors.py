@@ -9,14 +9,11 @@ import os
 import re
 import socket
 import subprocess
-import sys
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import npm  # noqa: E402
-from cluster import Mount, check, equal, run_case, wait_for  # noqa: E402
-from collector import Collector, attributes_of  # noqa: E402
-from gateway import Gateway  # noqa: E402
+import npm
+from cluster import Mount, check, equal, run_case, wait_for
+from collector import Collector, attributes_of
+from gateway import Gateway
 
 
 def trace(n):

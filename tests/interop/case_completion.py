@@ -4,12 +4,11 @@
 # sanitized: no
 import os
 import subprocess
-import sys
+
+from cluster import equal, run_case
+from programs import require
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
-from cluster import equal, run_case  # noqa: E402
-from programs import require  # noqa: E402
 
 
 def main(t):

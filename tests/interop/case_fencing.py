@@ -6,14 +6,11 @@ import os
 import re
 import sqlite3
 import subprocess
-import sys
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import pages  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from postgres import FENCING, PATIENCE_S, Server, refused  # noqa: E402
-from programs import ROOT  # noqa: E402
+import pages
+from cluster import check, equal, run_case, wait_for
+from postgres import FENCING, PATIENCE_S, Server, refused
+from programs import ROOT
 
 TOKEN = "1797637602779192"  # On the page.
 OLDER = str(int(TOKEN) - 1)

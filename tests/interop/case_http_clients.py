@@ -8,18 +8,16 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import urllib.parse
 
 import requests
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "..", "e2e"), os.path.join(HERE, "..", "e2e", "lib")]
-import other_debian  # noqa: E402
-from case_audit import Issuer  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
-from gateway import Gateway, problem  # noqa: E402
+import other_debian
+from case_audit import Issuer
+from cluster import check, equal, run_case
+from gateway import Gateway, problem
 
+HERE = os.path.dirname(os.path.abspath(__file__))
 JAVA = """import java.net.URI;
 import java.net.URLEncoder;
 import java.net.http.*;

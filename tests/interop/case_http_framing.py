@@ -7,16 +7,12 @@ executed unless it can get a response."""
 import concurrent.futures
 import itertools
 import json
-import os
-import sys
 import time
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import other_debian  # noqa: E402
-from cluster import Failed, check, equal, run_case  # noqa: E402
-from gateway import Gateway, problem, read_answer, request  # noqa: E402
-from strict import Connection  # noqa: E402
+import other_debian
+from cluster import Failed, check, equal, run_case
+from gateway import Gateway, problem, read_answer, request
+from strict import Connection
 
 METHODS = ("GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "PATCH", "TRACE", "BREW")
 PATHS = ("/healthz", "/readyz", "/metrics", "/openapi.json", "/locks", "/locks?limit=1", "/locks/acquire",

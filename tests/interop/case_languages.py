@@ -5,12 +5,10 @@
 import os
 import shutil
 import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-import programs  # noqa: E402
-from cluster import Failed, Skip, check, equal, run_case, wait_for  # noqa: E402
+import programs
+from cluster import Failed, Skip, check, equal, run_case, wait_for
 
 EXAMPLES = os.path.join(programs.ROOT, "docs", "examples")
 LIMIT_S = 120

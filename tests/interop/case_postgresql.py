@@ -7,13 +7,10 @@ import itertools
 import os
 import signal
 import subprocess
-import sys
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import seed  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from postgres import FENCING, PATIENCE_S, Server, Session, refused  # noqa: E402
+import seed
+from cluster import check, equal, run_case, wait_for
+from postgres import FENCING, PATIENCE_S, Server, Session, refused
 
 OLDER, NO_TOKEN = "LK001", "LK002"  # Documented in packaging/postgresql/README.md.
 LEVELS = ("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")

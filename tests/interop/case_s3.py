@@ -6,13 +6,10 @@ import http.server
 import os
 import re
 import subprocess
-import sys
 import threading
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import programs  # noqa: E402
-from cluster import Process, Skip, equal, run_case, wait_for  # noqa: E402
+import programs
+from cluster import Process, Skip, equal, run_case, wait_for
 
 PATIENCE_S = 60
 SCRIPT = os.path.join(programs.ROOT, "packaging", "s3", "s3-update.sh")

@@ -4,13 +4,10 @@
 # sanitized: no
 import os
 import re
-import sys
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import pages  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
-from works_with import two_hosts  # noqa: E402
+import pages
+from cluster import check, equal, run_case
+from works_with import two_hosts
 
 PAGE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "guides", "run.md")
 REPORT = "#!/bin/sh\necho the report\n"

@@ -8,18 +8,16 @@ import json
 import os
 import shlex
 import subprocess
-import sys
 import threading
 import urllib.parse
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import pages  # noqa: E402
-import programs  # noqa: E402
-from cluster import Skip, check, equal, run_case, wait_for  # noqa: E402
-from gateway import Gateway  # noqa: E402
-from gateways.case_fleetlock import PASSWORD, basic, let_in  # noqa: E402
+import pages
+import programs
+from cluster import Skip, check, equal, run_case, wait_for
+from gateway import Gateway
+from gateways.case_fleetlock import PASSWORD, basic, let_in
 
+E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
 GUIDE = "docs/guides/terraform-fleetlock.md"
 LOCKING = """
     lock_address   = "http://127.0.0.1:%(gateway)d/terraform/prod"

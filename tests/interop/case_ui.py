@@ -4,14 +4,11 @@ reader access, and both colour schemes."""
 # seconds: 45
 import os
 import subprocess
-import sys
 import time
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import Gateway, problem  # noqa: E402
-from page import NAMES, open_page, shows, visit  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from gateway import Gateway, problem
+from page import NAMES, open_page, shows, visit
 
 
 def files_are_served_with_their_headers(g):

@@ -4,18 +4,14 @@ truncated queue it shows the number of remaining waiters."""
 # seconds: 45
 # sanitized: no
 import json
-import os
 import re
 import resource
 import subprocess
-import sys
 import time
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import Gateway  # noqa: E402
-from page import open_page, visit  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from gateway import Gateway
+from page import open_page, visit
 
 N = 100000  # Locks.
 

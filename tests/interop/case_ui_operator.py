@@ -5,15 +5,12 @@
 import os
 import socket
 import subprocess
-import sys
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from browser import Browser  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
-from gateway import Gateway  # noqa: E402
-from gateways.case_fleetlock import PASSWORD, basic, let_in  # noqa: E402
-from page import shows, visit, wait_healthy  # noqa: E402
+from browser import Browser
+from cluster import check, equal, run_case
+from gateway import Gateway
+from gateways.case_fleetlock import PASSWORD, basic, let_in
+from page import shows, visit, wait_healthy
 
 FITS = "return ['html', '#health', '#lock'].map((s) => document.querySelector(s))" \
        ".every((e) => e.scrollWidth <= e.clientWidth)"

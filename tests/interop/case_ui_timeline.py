@@ -2,15 +2,10 @@
 """The web UI draws the history as a timeline and names what blocks a waiter, at both widths and with hostile names."""
 # seconds: 20
 # sanitized: no
-import os
-import sys
-
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_ui_operator import check_layout  # noqa: E402
-from cluster import equal, run_case  # noqa: E402
-from gateway import Gateway  # noqa: E402
-from page import open_page, shows  # noqa: E402
+from case_ui_operator import check_layout
+from cluster import equal, run_case
+from gateway import Gateway
+from page import open_page, shows
 
 MARKUP = '<img src=x onerror="document.title=1">'
 NAMES = [MARKUP, "a?history=week#%41&b", "deep/" + "w" * 250, "evil\u202etxt", "__proto__"]

@@ -3,17 +3,12 @@
 never presents stale data as current."""
 # seconds: 50
 # sanitized: no
-import os
-import sys
-
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import balancers  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import Gateway  # noqa: E402
-from gateways.case_fleetlock import PASSWORD, basic, let_in  # noqa: E402
-from page import open_page, shows, visit, wait_healthy  # noqa: E402
-from signer import Signer  # noqa: E402
+import balancers
+from cluster import check, equal, run_case, wait_for
+from gateway import Gateway
+from gateways.case_fleetlock import PASSWORD, basic, let_in
+from page import open_page, shows, visit, wait_healthy
+from signer import Signer
 
 
 # Arguments: the tone of the health bar, whether it offers to reconnect, and the ids of the unreachable nodes.

@@ -2,14 +2,10 @@
 """docs/guides/existing-programs.md: jobs that run on one host at a time."""
 # seconds: 10
 # sanitized: no
-import os
-import sys
 import time
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import run_case  # noqa: E402
-from works_with import Program, run  # noqa: E402
+from cluster import run_case
+from works_with import Program, run
 
 # Run the 03:00 jobs when cron starts.
 CRON = r"""

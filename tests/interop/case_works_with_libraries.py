@@ -4,13 +4,10 @@
 # sanitized: no
 import os
 import shutil
-import sys
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import npm  # noqa: E402
-from cluster import run_case  # noqa: E402
-from works_with import Program, run  # noqa: E402
+import npm
+from cluster import run_case
+from works_with import Program, run
 
 REFUSED = 75
 SYMFONY = """<?php

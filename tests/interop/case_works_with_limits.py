@@ -2,16 +2,11 @@
 """docs/guides/existing-programs.md: the documented failures occur, and each tested program has a test."""
 # seconds: 3
 # sanitized: no
-import os
-import sys
-
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import case_works_with_jobs as jobs  # noqa: E402
-import case_works_with_libraries as libraries  # noqa: E402
-import case_works_with_services as services  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
-from works_with import rows, two_hosts  # noqa: E402
+import case_works_with_jobs as jobs
+import case_works_with_libraries as libraries
+import case_works_with_services as services
+from cluster import check, equal, run_case
+from works_with import rows, two_hosts
 
 PID_FILE = 'use Proc::PID::File; exit 1 if Proc::PID::File->running(dir => "/locks", name => "perl"); system "work"'
 SQLITE_ERRORS = ["disk I/O error", "no such table"]

@@ -2,13 +2,8 @@
 """docs/guides/existing-programs.md: services that run on one host at a time, and backups."""
 # seconds: 30
 # sanitized: no
-import os
-import sys
-
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import run_case  # noqa: E402
-from works_with import Program, run  # noqa: E402
+from cluster import run_case
+from works_with import Program, run
 
 CELERY = """
 import os, signal, subprocess

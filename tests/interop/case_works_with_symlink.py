@@ -11,12 +11,10 @@ import subprocess
 import sys
 from collections.abc import Iterator
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import pages  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from lockers import LONG_LIVED, PATIENCE_S  # noqa: E402
-from works_with import PAGE  # noqa: E402
+import pages
+from cluster import check, equal, run_case, wait_for
+from lockers import LONG_LIVED, PATIENCE_S
+from works_with import PAGE
 
 # Arguments: flock or lockf (an fcntl lock), the path, and optionally "unlink".  It holds the lock until its input is
 # closed.  With "unlink" it removes the path before it unlocks, as certbot does.

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Ordinary users who run jobs under `holdfast run`, and record their history.
 
     run_client.py --program FILE --mount DIR --name PREFIX --users N --first-uid N --locks NAME,...
@@ -16,10 +16,8 @@ import sys
 import threading
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [HERE, os.path.join(HERE, "..", "e2e", "lib")]
-from history import Writer  # noqa: E402
-from jobs import as_user  # noqa: E402
+from history import Writer
+from jobs import as_user
 
 JOB = "echo $HOLDFAST_TOKEN; exec cat"
 EXIT_LOST = 79

@@ -1,10 +1,8 @@
 #!/usr/bin/python3
 """file_model.py accepts correct histories and rejects the faults that it exists to find."""
-import sys
 import unittest
 
-sys.dont_write_bytecode = True
-from file_model import Call, History, find_unexplained  # noqa: E402
+from file_model import Call, History, find_unexplained
 
 A, B = 1, 2  # The descriptors of the file "a" on two mounts.
 

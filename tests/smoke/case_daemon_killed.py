@@ -1,11 +1,9 @@
 #!/usr/bin/python3
 """Holders and waiters survive kill -9 of their mount's daemon: the supervisor starts another one."""
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from smokelib import LIMIT_S, assert_held, flock, start_waiter, two_mounts  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from smokelib import LIMIT_S, assert_held, flock, start_waiter, two_mounts
 
 
 def main(t):

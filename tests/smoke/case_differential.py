@@ -1,12 +1,7 @@
 #!/usr/bin/python3
 """Two mounts behave like a local directory on a few fixed sequences of the differential test."""
-import os
-import sys
-
-TESTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..")
-sys.path[:0] = [os.path.join(TESTS, "differential"), os.path.join(TESTS, "e2e", "lib")]
-from cluster import run_case  # noqa: E402
-from differential import main  # noqa: E402
+from cluster import run_case
+from differential import main
 
 if __name__ == "__main__":
     run_case(lambda t: main(t, ("--sequences", "60")))

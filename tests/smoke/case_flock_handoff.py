@@ -3,11 +3,9 @@
 import fcntl
 import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import check, equal, run_case  # noqa: E402
-from smokelib import LIMIT_S, assert_held, flock, start_waiter, two_mounts  # noqa: E402
+from cluster import check, equal, run_case
+from smokelib import LIMIT_S, assert_held, flock, start_waiter, two_mounts
 
 
 def hand_off(source, target, release):

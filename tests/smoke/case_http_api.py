@@ -1,12 +1,10 @@
 #!/usr/bin/python3
 """Acquire, renew and release over HTTP.  An HTTP lock and a file on a mount exclude each other."""
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import check, equal, run_case  # noqa: E402
-from gateway import Gateway, problem  # noqa: E402
-from smokelib import LIMIT_S, assert_held, two_mounts  # noqa: E402
+from cluster import check, equal, run_case
+from gateway import Gateway, problem
+from smokelib import LIMIT_S, assert_held, two_mounts
 
 
 def main(t):

@@ -3,12 +3,11 @@
 import os
 import socket
 import subprocess
-import sys
+
+from cluster import Skip, check, equal, run_case
+from smokelib import assert_held, two_mounts
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
-from cluster import Skip, check, equal, run_case  # noqa: E402
-from smokelib import assert_held, two_mounts  # noqa: E402
 
 # Prints a word for each trace of the other Holdfast that it finds.
 PROBE = """

@@ -2,11 +2,9 @@
 """A lease on two mounts: acquire, read, renew and release."""
 import errno
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import check, equal, expect_errno, run_case  # noqa: E402
-from smokelib import assert_held, two_mounts  # noqa: E402
+from cluster import check, equal, expect_errno, run_case
+from smokelib import assert_held, two_mounts
 
 
 def main(t):

@@ -2,11 +2,9 @@
 """A lease that is not renewed expires, not before its TTL, and its former holder cannot touch the next one."""
 import errno
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import boot_ns, check, equal, expect_errno, run_case, wait_for  # noqa: E402
-from smokelib import LIMIT_S, two_mounts  # noqa: E402
+from cluster import boot_ns, check, equal, expect_errno, run_case, wait_for
+from smokelib import LIMIT_S, two_mounts
 
 TTL_MS = 1000
 

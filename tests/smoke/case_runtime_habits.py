@@ -5,11 +5,9 @@ import errno
 import fcntl
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import Failed, equal, expect_errno, run_case  # noqa: E402
-from seed import rng  # noqa: E402
+from cluster import Failed, equal, expect_errno, run_case
+from seed import rng
 
 N_LEASES = 40
 LOCKS = [None, (fcntl.flock, fcntl.LOCK_SH | fcntl.LOCK_NB), (fcntl.flock, fcntl.LOCK_EX), (fcntl.lockf, fcntl.LOCK_EX)]

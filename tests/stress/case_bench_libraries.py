@@ -4,11 +4,9 @@
 # sanitized: no
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from client_drivers import ROOT, run  # noqa: E402
-from cluster import equal, run_case  # noqa: E402
+from client_drivers import ROOT, run
+from cluster import equal, run_case
 
 
 def main(t):

@@ -2,16 +2,13 @@
 """A CA rotation sees every report when a node's list has several pages, and names only the host that is behind."""
 # seconds: 90
 # sanitized: no
-import os
-import sys
 from pathlib import Path
 
-E2E = Path(__file__).resolve().parents[1] / "e2e"
-sys.path[:0] = [os.fspath(E2E), os.fspath(E2E / "lib")]
-from advice import Operator, scripts  # noqa: E402
-from cluster import equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
+from advice import Operator, scripts
+from cluster import equal, run_case
+from machines import Machines
 
+E2E = Path(__file__).resolve().parents[1] / "e2e"
 CA = "/etc/holdfast/ca"
 HOSTS = 2100  # A page has 2,048 reports.
 # Sends the report of `holdfast cert renew` for each directory in argv, which is faster than that command.

@@ -11,12 +11,10 @@ import subprocess
 import sys
 import termios
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib"), os.path.join(E2E, "..", "..", "tools", "bench")]
-import peers_client_failure  # noqa: E402
-import silent_failure  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import Gateway  # noqa: E402
+import peers_client_failure
+import silent_failure
+from cluster import check, equal, run_case, wait_for
+from gateway import Gateway
 
 SECONDS = 3  # Per measurement.  The test needs one completed operation in that time.
 

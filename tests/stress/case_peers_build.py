@@ -4,12 +4,11 @@
 # sanitized: no
 import os
 import subprocess
-import sys
 from pathlib import Path
 
+from cluster import check, run_case
+
 ROOT = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/e2e/lib"))
-from cluster import check, run_case  # noqa: E402
 
 
 def main(t):

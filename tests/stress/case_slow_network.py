@@ -5,13 +5,12 @@
 import os
 import re
 import subprocess
-import sys
+
+import slow_network
+from cluster import Skip, check, equal, run_case
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 BENCH = os.path.join(ROOT, "tools", "bench")
-sys.path[:0] = [os.path.join(ROOT, "tests", "e2e", "lib"), BENCH]
-import slow_network  # noqa: E402
-from cluster import Skip, check, equal, run_case  # noqa: E402
 
 
 def targets(t, *arguments):

@@ -143,7 +143,8 @@ endforeach
 
 # Nothing of it is compiled: once is enough.
 if get_option('b_sanitize') == 'none'
-  test('peers', find_program('test_peers.py'), suite: 'unit')
+  bench_modules = {'PYTHONPATH': meson.project_source_root() / 'tools/bench'}
+  test('peers', find_program('test_peers.py'), env: bench_modules, suite: 'unit')
 endif
 
 # client

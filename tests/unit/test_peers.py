@@ -4,15 +4,13 @@ import copy
 import json
 import os
 import subprocess
-import sys
 import unittest
 import xml.etree.ElementTree as ElementTree
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-sys.path.insert(0, os.path.join(ROOT, "tools", "bench"))
-import peers_picture  # noqa: E402
-import peers_table  # noqa: E402
+import peers_picture
+import peers_table
 
+ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 FIGURES = {"memory_mib": 46.4, "acquire_ms": 0.456, "cycles_1": 951.0, "cycles_64": 11945.0, "cpu_us": 63.2,
            "handovers": 1502.0, "reads_64": 13318.0, "gap_ms": 45.0, "silent_gap_ms": 620.0, "others_percent": 2.0}
 SVG = "{http://www.w3.org/2000/svg}"

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../../tests/python" "$0" "$@"'
 """Measure what a fleet of idle sessions costs three nodes, and how it survives SIGKILL of the leader.
 
     tools/bench/fleet.py BUILDDIR [--tls N] [--plain N] [--nodes BUILDDIR] [--dir DIR]
@@ -19,9 +19,7 @@ import time
 import urllib.request
 from typing import NamedTuple
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "..", "tests", "e2e", "lib"))
-import cluster as lib  # type: ignore[import]  # noqa: E402
+import cluster as lib  # type: ignore[import]
 
 CLIENTS_PER_PROCESS = 2500  # Each client needs four descriptors.
 KEEPALIVE_S = 10 / 3

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../../tests/python" "$0" "$@"'
 """Measure how a cluster of three nodes with a million leases restarts, and how it expires them.
 
     tools/bench/leases.py BUILDDIR [--leases N] [--kill] [--only restart|expiry] [--dir DIR]
@@ -26,10 +26,8 @@ import threading
 import time
 from typing import Callable
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "..", "tests", "e2e", "lib"))
-import cluster as lib  # type: ignore[import]  # noqa: E402
-import wire  # type: ignore[import]  # noqa: E402
+import cluster as lib  # type: ignore[import]
+import wire  # type: ignore[import]
 
 BATCH = 1000
 HOUR_MS = 3_600_000

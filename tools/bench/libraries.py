@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../../tests/python" "$0" "$@"'
 """Compare the client libraries of this checkout with bare HTTP loops and with the clients of other lock services.
 
     tools/bench/libraries.py BUILDDIR [--rows LIST] [--clients LIST] [--networks LIST] [--write]

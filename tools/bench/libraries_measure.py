@@ -28,7 +28,7 @@ import cluster as lib  # type: ignore[import]  # harness sets the import path.
 from gateway import Gateway  # type: ignore[import]
 from released import wait_newest_level  # type: ignore[import]
 
-SOURCES = Path(services.HERE, "library_load")
+SOURCES = Path(__file__).resolve().with_name("library_load")
 DESCRIPTORS = 1024
 LIMIT_S = 180
 PEERS = {"etcd3": (services.etcd, services.etcd_version), "kazoo": (services.zookeeper, services.zookeeper_version),

@@ -5,14 +5,12 @@
 SERVERS is a comma-separated list, and TTL is in seconds.  peers_client_failure.py runs this program.
 """
 import math
-import os
 import signal
 import sys
 from typing import Any
 
 
 def holdfast_lock(servers: str, name: str, ttl_s: float) -> Any:
-    sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "clients", "python"))
     import holdfast
     return holdfast.Client(servers).lock(name, ttl=ttl_s, wait=math.inf)
 

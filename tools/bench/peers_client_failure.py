@@ -26,7 +26,8 @@ from released import wait_newest_level  # type: ignore[import]
 
 LOCK = "leader"
 JOB = ["sh", "-c", "echo acquired; exec sleep 3600"]
-PYTHON_CLIENT = [sys.executable, os.path.join(services.HERE, "peers_client.py")]
+HERE = os.path.dirname(os.path.abspath(__file__))
+PYTHON_CLIENT = ["env", f"PYTHONPATH={HERE}/../clients/python", sys.executable, os.path.join(HERE, "peers_client.py")]
 # Long enough for a service that grants a full lease to each dead waiter in turn.
 LIMIT_S = (DEAD_WAITERS + 3) * (CLIENT_TTL_S + RUN_GRACE_S)
 

@@ -12,7 +12,6 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import time
 from collections.abc import Callable
 from typing import Any, Optional
@@ -20,10 +19,8 @@ from typing import Any, Optional
 import slow_network
 from peers_limits import MOUNTS
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "..", "tests", "e2e", "lib"))
-import cluster as lib  # type: ignore[import]  # noqa: E402
-from gateway import Gateway  # type: ignore[import]  # noqa: E402
+import cluster as lib  # type: ignore[import]
+from gateway import Gateway  # type: ignore[import]
 
 NODES = 3
 HOST = "127.0.0.1"

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../../tests/python" "$0" "$@"'
 """Compare a build with a baseline build on loopback and on the 1 ms network.
 
     tools/bench/targets.py BASELINE BUILDDIR [--rows LIST] [--networks LIST] [--rounds N] [--seconds N] [--dir DIR]

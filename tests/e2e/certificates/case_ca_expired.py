@@ -3,17 +3,13 @@
 # seconds: 40
 # sanitized: no
 import json
-import os
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from advice import Operator  # noqa: E402
-from case_tls_refused import hashes, serialization, x509  # noqa: E402
-from certificates.case_cert_renewal import AUTHORITY, CA, listed  # noqa: E402
-from certificates.case_trust_expiry import day, pem  # noqa: E402
-from cluster import equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
+from advice import Operator
+from case_tls_refused import hashes, serialization, x509
+from certificates.case_cert_renewal import AUTHORITY, CA, listed
+from certificates.case_trust_expiry import day, pem
+from cluster import equal, run_case
+from machines import Machines
 
 NODES = ("a", "b")
 HOSTS = (*NODES, "web1")

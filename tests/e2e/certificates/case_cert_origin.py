@@ -3,14 +3,10 @@
 # seconds: 30
 # sanitized: no
 import json
-import os
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
-from typist import Typist, commands  # noqa: E402
+from cluster import check, equal, run_case
+from machines import Machines
+from typist import Typist, commands
 
 TLS = "/etc/holdfast/tls-mount"
 RENEW = "holdfast cert renew"

@@ -5,15 +5,12 @@
 # released: yes
 import os
 import shutil
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import released  # noqa: E402
-from certificates.case_cert_renewal import CA, expire, listed  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from machines import Machines  # noqa: E402
-from typist import Typist, commands  # noqa: E402
+import released
+from certificates.case_cert_renewal import CA, expire, listed
+from cluster import check, equal, run_case, wait_for
+from machines import Machines
+from typist import Typist, commands
 
 NODES = ("a", "b", "c")
 HOSTS = (*NODES, "web1")

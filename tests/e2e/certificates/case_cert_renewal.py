@@ -3,15 +3,11 @@
 # seconds: 35
 # sanitized: no
 import json
-import os
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from advice import scripts  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from machines import Machines  # noqa: E402
-from typist import Typist, commands, roles  # noqa: E402
+from advice import scripts
+from cluster import check, equal, run_case, wait_for
+from machines import Machines
+from typist import Typist, commands, roles
 
 CA = "/etc/holdfast/ca"
 AUTHORITY = "/etc/holdfast/tls/authority.json"

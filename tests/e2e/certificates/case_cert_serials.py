@@ -2,15 +2,10 @@
 """Doctor's remedy renews a certificate.  A gateway's renewals have new serial numbers that one CRL entry covers."""
 # seconds: 20
 # sanitized: no
-import os
-import sys
-
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from advice import Operator  # noqa: E402
-from certificates.case_cert_renewal import CA, OPENSSL_CA  # noqa: E402
-from cluster import equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
+from advice import Operator
+from certificates.case_cert_renewal import CA, OPENSSL_CA
+from cluster import equal, run_case
+from machines import Machines
 
 
 def remedy_renews_expiring_certificate(op):

@@ -7,14 +7,12 @@ No firewall blocks the removed host, which tries to renew its certificates after
 # sanitized: no
 import json
 import os
-import sys
+
+from cluster import check, equal, run_case
+from machines import Machines
+from typist import Typist, commands
 
 E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
-from typist import Typist, commands  # noqa: E402
-
 CA = "/etc/holdfast/ca"
 OTHERS = ("a", "b", "web1")
 FORGED = ("node/1", "node/9", "client/root@a", "client/spare", "mount/web1", "gateway/spare")

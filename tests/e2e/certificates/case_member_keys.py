@@ -2,17 +2,13 @@
 """The registry does not lock members out after a change of their keys or a manual CA replacement."""
 # seconds: 20
 import json
-import os
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import wire  # noqa: E402
-from cluster import run_case, wait_for  # noqa: E402
-from wire import field, one  # noqa: E402
+import wire
+from cluster import run_case, wait_for
+from wire import field, one
 
 IDENTITIES = 11  # Admin.What
 SNAPSHOT_ENTRIES = 8

@@ -7,15 +7,12 @@ import shutil
 import socket
 import ssl
 import subprocess
-import sys
 from pathlib import Path
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import wire  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from leader import STABLE_LEADER  # noqa: E402
-from wire import field, one  # noqa: E402
+import wire
+from cluster import check, equal, run_case, wait_for
+from leader import STABLE_LEADER
+from wire import field, one
 
 IDENTITIES = 11  # Admin.What
 FUTURE_TERM = 1000

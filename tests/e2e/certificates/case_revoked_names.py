@@ -6,13 +6,10 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from certificates.case_node_trust import start_with_ca_key  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
+from certificates.case_node_trust import start_with_ca_key
+from cluster import check, equal, run_case, wait_for
 
 CERTIFICATES = Path(__file__).resolve().parents[3] / "packaging/kubernetes/certificates"
 # The first pod is down, and the second runs commands against the test's cluster.

@@ -4,13 +4,10 @@
 import os
 import shutil
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, run_case, wait_for  # noqa: E402
-from fields import logged  # noqa: E402
-from gateway import PATIENT, Gateway  # noqa: E402
+from cluster import check, run_case, wait_for
+from fields import logged
+from gateway import PATIENT, Gateway
 
 PATIENCE_S = 120
 

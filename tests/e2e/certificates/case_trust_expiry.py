@@ -7,16 +7,13 @@ import json
 import os
 import re
 import subprocess
-import sys
 import urllib.request
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_member_addresses import set_clock, wrong_clock  # noqa: E402
-from case_tls_refused import Authority, hashes, read, serialization, write, x509  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from commands.case_status import DAY_S, mount_status, readyz, wait_cluster  # noqa: E402
-from gateway import PATIENT, Events, Gateway  # noqa: E402
+from case_member_addresses import set_clock, wrong_clock
+from case_tls_refused import Authority, hashes, read, serialization, write, x509
+from cluster import check, equal, run_case, wait_for
+from commands.case_status import DAY_S, mount_status, readyz, wait_cluster
+from gateway import PATIENT, Events, Gateway
 
 NOW = datetime.datetime.now(datetime.timezone.utc).replace(microsecond=0)
 

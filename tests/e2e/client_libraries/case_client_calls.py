@@ -13,20 +13,17 @@ import fcntl
 import itertools
 import os
 import signal
-import sys
 import time
 from pathlib import Path
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from client_drivers import LIMIT_S, install_drivers  # noqa: E402
-from client_scenarios import (START, run_concurrently, run_scenario, start_gateway, url_of,  # noqa: E402
+from client_drivers import LIMIT_S, install_drivers
+from client_scenarios import (START, run_concurrently, run_scenario, start_gateway, url_of,
                               wait_renewal, wait_waiters)
-from cluster import Failed, check, equal, run_case, wait_for  # noqa: E402
-from faulty_proxy import FaultyProxy  # noqa: E402
-from gateway import LONG_TIMEOUT  # noqa: E402
-from gateway_faults import GapHandler, GapProxy, Partitions  # noqa: E402
-from signer import Signer  # noqa: E402
+from cluster import Failed, check, equal, run_case, wait_for
+from faulty_proxy import FaultyProxy
+from gateway import LONG_TIMEOUT
+from gateway_faults import GapHandler, GapProxy, Partitions
+from signer import Signer
 
 UNKNOWN = {"current": False, "locks": {}}
 PAGE_MAX = 1000  # The most locks in one response of GET /locks.

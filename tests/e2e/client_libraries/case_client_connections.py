@@ -6,20 +6,16 @@ prints "released"."""
 # seconds: 12
 # sanitized: no
 import itertools
-import os
 import socket
-import sys
 import threading
 from pathlib import Path
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_http_tls import make_certificate  # noqa: E402
-from client_drivers import LIMIT_S, install_drivers  # noqa: E402
-from client_scenarios import run_concurrently, start_gateway, url_of  # noqa: E402
-from cluster import check, run_case, wait_for  # noqa: E402
-from faulty_proxy import FaultyProxy  # noqa: E402
-from keep_alive_proxy import KeepAliveProxy  # noqa: E402
+from case_http_tls import make_certificate
+from client_drivers import LIMIT_S, install_drivers
+from client_scenarios import run_concurrently, start_gateway, url_of
+from cluster import check, run_case, wait_for
+from faulty_proxy import FaultyProxy
+from keep_alive_proxy import KeepAliveProxy
 
 ACQUIRES_MAX = 32  # The most concurrent acquire requests of one client.
 NETWORKS = itertools.count(1)

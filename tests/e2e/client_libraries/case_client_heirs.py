@@ -5,13 +5,10 @@ no lock is lost or leaked, and waiters keep their queue positions."""
 import os
 import signal
 import subprocess
-import sys
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from seed import SEED  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from seed import SEED
 
 SECONDS = 8
 PATIENCE_S = 60

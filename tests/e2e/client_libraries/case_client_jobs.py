@@ -10,19 +10,15 @@ adopt     Adopts the lock of `owner` with the fencing token `fence`.
 lock_any  Acquires one of `names`, or `count` of them, and first prints "granted JSON" with the token of each name."""
 # seconds: 18
 # sanitized: no
-import os
 import signal
-import sys
 import time
 from datetime import datetime
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from client_drivers import LIMIT_S, install_drivers  # noqa: E402
-from client_scenarios import run_concurrently, run_scenario, start_gateway, wait_renewal, wait_waiters  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from faulty_proxy import FaultyProxy  # noqa: E402
-from gateway import SHORT_TTL  # noqa: E402
+from client_drivers import LIMIT_S, install_drivers
+from client_scenarios import run_concurrently, run_scenario, start_gateway, wait_renewal, wait_waiters
+from cluster import check, equal, run_case, wait_for
+from faulty_proxy import FaultyProxy
+from gateway import SHORT_TTL
 
 HOUR = 3600
 

@@ -9,18 +9,15 @@ import json
 import os
 import re
 import signal
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from client_drivers import GUIDE, ROOT, VERSION, Program, build_packages, install, make_repository, run  # noqa: E402
-from client_examples import EXAMPLES, Candidate, build_program  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
-from gateway_join import join_gateway  # noqa: E402
-from machines import Machines  # noqa: E402
-from typist import Typist  # noqa: E402
+from client_drivers import GUIDE, ROOT, VERSION, Program, build_packages, install, make_repository, run
+from client_examples import EXAMPLES, Candidate, build_program
+from cluster import check, equal, run_case
+from gateway_join import join_gateway
+from machines import Machines
+from typist import Typist
 
 ORIGINS = "package", "git"
 # The output of each of the guide's programs.  The second installation runs within the period of the first one's job.

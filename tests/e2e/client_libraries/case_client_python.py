@@ -12,11 +12,9 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from client_drivers import DRIVERS, LIMIT_S, ROOT, run  # noqa: E402
-from cluster import equal, run_case, wait_for  # noqa: E402
-from gateway import PATIENT, Gateway  # noqa: E402
+from client_drivers import DRIVERS, LIMIT_S, ROOT, run
+from cluster import equal, run_case, wait_for
+from gateway import PATIENT, Gateway
 
 PROGRAMS = DRIVERS / "python_programs.py"
 

@@ -7,18 +7,14 @@ With `guard`, the same client first acquires that lock, and holds it meanwhile."
 # seconds: 45
 # sanitized: no
 import itertools
-import os
 import signal
-import sys
 import threading
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from client_drivers import LIMIT_S, install_drivers  # noqa: E402
-from client_scenarios import run_concurrently, run_scenario, start_gateway, url_of, wait_waiters  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from faulty_proxy import FaultyProxy  # noqa: E402
+from client_drivers import LIMIT_S, install_drivers
+from client_scenarios import run_concurrently, run_scenario, start_gateway, url_of, wait_waiters
+from cluster import check, equal, run_case, wait_for
+from faulty_proxy import FaultyProxy
 
 TTL = 15
 MANY, DESCRIPTORS = 300, 160

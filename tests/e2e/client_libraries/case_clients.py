@@ -10,23 +10,20 @@ The scenarios mostly wait for renewals, so they all run concurrently."""
 # seconds: 40
 # sanitized: no
 import json
-import os
 import signal
 import sys
 import threading
 import time
 from pathlib import Path
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_http_tls import TlsGateway, make_certificate  # noqa: E402
-from client_drivers import LANGUAGES, LIMIT_S, install_drivers, run  # noqa: E402
-from client_scenarios import (START, run_concurrently, run_scenario, start_gateway, url_of,  # noqa: E402
+from case_http_tls import TlsGateway, make_certificate
+from client_drivers import LANGUAGES, LIMIT_S, install_drivers, run
+from client_scenarios import (START, run_concurrently, run_scenario, start_gateway, url_of,
                               wait_renewal, wait_waiters)
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from faulty_proxy import FaultyProxy  # noqa: E402
-from gateway import LONG_TIMEOUT, PATIENT  # noqa: E402
-from signer import Signer  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from faulty_proxy import FaultyProxy
+from gateway import LONG_TIMEOUT, PATIENT
+from signer import Signer
 
 PASSWORD = "correct:horse-battery"
 

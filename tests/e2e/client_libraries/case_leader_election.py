@@ -5,17 +5,13 @@ Each language is the first leader of one election, so that each is partitioned, 
 # seconds: 30
 # sanitized: no
 import contextlib
-import os
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from client_drivers import LIMIT_S, install, make_repository  # noqa: E402
-from client_examples import EXAMPLES, Candidate, build_program  # noqa: E402
-from client_scenarios import START, url_of, wait_waiters  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway_faults import Partitions  # noqa: E402
+from client_drivers import LIMIT_S, install, make_repository
+from client_examples import EXAMPLES, Candidate, build_program
+from client_scenarios import START, url_of, wait_waiters
+from cluster import check, equal, run_case, wait_for
+from gateway_faults import Partitions
 
 
 def wait_elected(candidates, previous_token):

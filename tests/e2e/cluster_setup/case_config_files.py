@@ -5,12 +5,9 @@ import json
 import os
 import re
 import subprocess
-import sys
 import urllib.request
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import Process, check, equal, is_mounted, run_case, unmount, wait_for  # noqa: E402
+from cluster import Process, check, equal, is_mounted, run_case, unmount, wait_for
 
 
 def save(t, name, text):

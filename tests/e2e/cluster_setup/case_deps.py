@@ -10,12 +10,9 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
+from cluster import check, equal, run_case
 
 ROOT = Path(__file__).resolve().parents[3]
 DEPS = ROOT / "tools/deps"

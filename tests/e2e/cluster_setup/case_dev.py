@@ -8,14 +8,11 @@ import shlex
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import urllib.request
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "fs"), os.path.join(E2E, "lib")]
-from cluster import check, equal, mounts_below, run_case, wait_for  # noqa: E402
-from mountlib import fuse_for_all  # noqa: E402
+from cluster import check, equal, mounts_below, run_case, wait_for
+from mountlib import fuse_for_all
 
 TIMEOUT_S = 60
 UNKNOWN_USER = ["setpriv", "--reuid=54321", "--regid=54321", "--clear-groups"]  # Has no passwd entry.

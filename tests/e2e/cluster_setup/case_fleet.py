@@ -2,15 +2,10 @@
 """Setup commands can be repeated, and hosts join, are cloned, leave and vanish without an administrator."""
 # seconds: 45
 # sanitized: no
-import os
-import sys
-
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from advice import Operator  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from machines import Machines  # noqa: E402
-from typist import commands  # noqa: E402
+from advice import Operator
+from cluster import check, equal, run_case, wait_for
+from machines import Machines
+from typist import commands
 
 JOIN = "holdfast cluster join /tokens"
 LEAVE = "holdfast cluster leave"

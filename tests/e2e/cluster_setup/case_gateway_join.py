@@ -2,17 +2,13 @@
 """A join token with names sets up a gateway with HTTPS and passwords, and one command adds a user."""
 # seconds: 45
 # sanitized: no
-import os
 import re
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from advice import Operator, scripts  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
-from gateway_join import join_gateway  # noqa: E402
-from machines import Machines  # noqa: E402
-from typist import commands  # noqa: E402
+from advice import Operator, scripts
+from cluster import check, equal, run_case
+from gateway_join import join_gateway
+from machines import Machines
+from typist import commands
 
 CONF = "/etc/holdfast/gateway.conf"
 PASSWORDS = "/etc/holdfast/passwords"

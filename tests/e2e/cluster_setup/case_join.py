@@ -5,13 +5,10 @@ used and expired join tokens, and machines that have already joined."""
 # sanitized: no
 import os
 import re
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from machines import Machines  # noqa: E402
-from typist import Typist, commands, roles  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from machines import Machines
+from typist import Typist, commands, roles
 
 # Only root on the first machine is an administrator; joining nodes are not.
 POLICY = """

@@ -2,16 +2,11 @@
 """A join that fails changes nothing, and a host that returns gets back its former role and no more."""
 # seconds: 25
 # sanitized: no
-import os
-import sys
-
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from advice import Operator  # noqa: E402
-from certificates.case_cert_renewal import expire  # noqa: E402
-from cluster import equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
-from typist import roles  # noqa: E402
+from advice import Operator
+from certificates.case_cert_renewal import expire
+from cluster import equal, run_case
+from machines import Machines
+from typist import roles
 
 ETC = "/etc/holdfast"
 STATE = f"""find {ETC}/* /etc/systemd/*.enabled /var/lib/holdfast/* -printf '%p %m %u %g\\n' -type f \

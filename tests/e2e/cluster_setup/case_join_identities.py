@@ -2,15 +2,10 @@
 """Joins through any node give out each name and id once, and a removed or revoked host needs a new token and key."""
 # seconds: 60
 # sanitized: no
-import os
-import sys
-
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from advice import Operator, scripts  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
-from typist import commands, roles  # noqa: E402
+from advice import Operator, scripts
+from cluster import check, equal, run_case
+from machines import Machines
+from typist import commands, roles
 
 FORGET_MOUNT = "systemctl stop holdfast-mount@locks holdfast-renew; cd /etc/holdfast; rm -r mounts/locks.conf "
 

@@ -2,15 +2,10 @@
 """Follow holdfastd(8) to set up a cluster manually, change its members and restore it."""
 # seconds: 80
 # sanitized: no
-import os
-import sys
-
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
-from man_examples import HOSTS, run_section  # noqa: E402
-from typist import Typist, roles  # noqa: E402
+from cluster import check, equal, run_case
+from machines import Machines
+from man_examples import HOSTS, run_section
+from typist import Typist, roles
 
 
 def main(t):

@@ -10,16 +10,13 @@ import json
 import os
 import ssl
 import subprocess
-import sys
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, expect_errno, run_case  # noqa: E402
-from gateway import LONG_TIMEOUT, Gateway, problem  # noqa: E402
+from cluster import check, equal, expect_errno, run_case
+from gateway import LONG_TIMEOUT, Gateway, problem
 
-from cryptography.hazmat.primitives import hashes  # noqa: E402
-from cryptography.hazmat.primitives.asymmetric import ec, utils  # noqa: E402
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec, utils
 
 COMPOSED, APART = "jobs/caf\u00e9", "jobs/cafe\u0301"
 WORKER = {"allow": [{"verbs": ["read", "acquire"], "paths": ["/"]}], "deny": [{"verbs": ["acquire"], "paths": [APART]}]}

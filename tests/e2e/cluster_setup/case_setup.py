@@ -4,13 +4,10 @@
 # sanitized: no
 import json
 import os
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from machines import Machines  # noqa: E402
-from typist import Typist, commands  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from machines import Machines
+from typist import Typist, commands
 
 LOCAL = "local /locks holdfast data=/root/local 0 0"
 FSTAB = f"# caf\u00e9\r\ntmpfs /mnt tmpfs noauto 0 0\n{LOCAL}\nlocal /locks2 holdfast noauto 0 0\n"

@@ -3,15 +3,11 @@
 # seconds: 120
 # sanitized: no
 import json
-import os
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from advice import Operator, scripts  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
-from typist import commands, roles  # noqa: E402
+from advice import Operator, scripts
+from cluster import check, equal, run_case
+from machines import Machines
+from typist import commands, roles
 
 # Host a has systemd.  The others lack it, and also these programs.
 MISSING = {"b": "", "c": "runuser", "d": "runuser su setsid"}

@@ -4,19 +4,15 @@ gives it no new rights, and costs no other host a lock.  A take-over fails while
 # seconds: 60
 # sanitized: no
 import json
-import os
 import re
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from advice import Operator  # noqa: E402
-from certificates.case_cert_renewal import CA, expire  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
-from typist import commands, roles  # noqa: E402
+from advice import Operator
+from certificates.case_cert_renewal import CA, expire
+from cluster import check, equal, run_case
+from machines import Machines
+from typist import commands, roles
 
 HOSTS = NODE, MOUNT, GATEWAY, ADMIN = "c", "web", "gw", "laptop"  # The other nodes are a and b.
 SERVICES = "holdfast-renew holdfast-mount@locks holdfast-gateway holdfast-invitations holdfastd"

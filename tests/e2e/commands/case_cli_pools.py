@@ -5,15 +5,12 @@ import json
 import os
 import signal
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_run import SECONDS, state  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import Gateway  # noqa: E402
-from jobs import as_user  # noqa: E402
-from run_command.case_run_names import NOBODY, NameBench  # noqa: E402
+from case_run import SECONDS, state
+from cluster import check, equal, run_case, wait_for
+from gateway import Gateway
+from jobs import as_user
+from run_command.case_run_names import NOBODY, NameBench
 
 POOL = A, B, C = "gpu/a", "gpu/b", "gpu/c 1"
 TWO = ("--any", "--count", "2", *POOL)

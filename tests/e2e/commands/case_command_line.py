@@ -7,14 +7,11 @@ import re
 import shutil
 import socket
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import seed  # noqa: E402
-import wire  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
-from leader import STABLE_LEADER, wait_leader_known  # noqa: E402
+import seed
+import wire
+from cluster import check, equal, run_case
+from leader import STABLE_LEADER, wait_leader_known
 
 USER, OTHER = 65534, 65533
 SECONDS = 60  # Only detects a hang.

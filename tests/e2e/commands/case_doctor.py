@@ -6,14 +6,11 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "..", "linear"), os.path.join(E2E, "lib")]
-from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
-from doctor import Host  # noqa: E402
-from leader import STABLE_LEADER, wait_leader_known  # noqa: E402
-from rig import Clock, join_env  # noqa: E402
+from cluster import check, equal, expect_errno, run_case, wait_for
+from doctor import Host
+from leader import STABLE_LEADER, wait_leader_known
+from rig import Clock, join_env
 
 
 def options_of(node):

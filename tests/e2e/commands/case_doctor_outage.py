@@ -1,14 +1,10 @@
 #!/usr/bin/python3
 """`holdfast doctor` does not advise unmounting a mount whose callers wait for the cluster."""
 # seconds: 15
-import os
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
-from doctor import Host  # noqa: E402
+from cluster import check, equal, run_case
+from doctor import Host
 
 
 def main(t):

@@ -7,12 +7,9 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from leader import LeaderClient  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from leader import LeaderClient
 
 SECONDS = 60
 COMPACT = 6  # Admin.What.

@@ -4,15 +4,12 @@
 import fcntl
 import os
 import socket
-import sys
 import urllib.request
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import prometheus  # noqa: E402
-from audit import Audit  # noqa: E402
-from cluster import Process, check, equal, run_case, wait_for  # noqa: E402
-from gateway import Gateway, problem  # noqa: E402
+import prometheus
+from audit import Audit
+from cluster import Process, check, equal, run_case, wait_for
+from gateway import Gateway, problem
 
 
 def start_run(c, *words):

@@ -2,16 +2,12 @@
 """All listings show a lease's host, or "via" and the gateway's host.  `break --host` spares HTTP holds."""
 # seconds: 4
 import contextlib
-import os
 import socket
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from commands.case_holders import listed, on_terminal  # noqa: E402
-from gateway import PATIENT, Gateway  # noqa: E402
-from screen import Screen  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from commands.case_holders import listed, on_terminal
+from gateway import PATIENT, Gateway
+from screen import Screen
 
 HOST = socket.gethostname()
 

@@ -10,13 +10,10 @@ import re
 import shutil
 import socket
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import released  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from screen import Screen  # noqa: E402
+import released
+from cluster import check, equal, run_case, wait_for
+from screen import Screen
 
 NOBODY = pwd.getpwuid(65534).pw_name
 UNLISTED_UID = 3999999

@@ -6,14 +6,12 @@ import os
 import re
 import shlex
 import subprocess
-import sys
+
+from cluster import check, equal, run_case, wait_for
+from doctor import Host
+from leader import STABLE_LEADER, LeaderClient
 
 E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from doctor import Host  # noqa: E402
-from leader import STABLE_LEADER, LeaderClient  # noqa: E402
-
 PAGE = os.path.join(E2E, "..", "..", "packaging", "man", "holdfast-json.5")
 PLAIN = {"integer": int, "string": str, "boolean": bool, "time": str}
 

@@ -4,11 +4,8 @@
 import os
 import shutil
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import equal, run_case  # noqa: E402
+from cluster import equal, run_case
 
 WAITERS = 1100
 HOLDER, WAITER = 60001, 60002

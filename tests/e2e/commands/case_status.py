@@ -10,18 +10,15 @@ import os
 import pty
 import shutil
 import subprocess
-import sys
 import termios
 import urllib.error
 import urllib.request
 from types import SimpleNamespace
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_member_addresses import set_clock, wrong_clock  # noqa: E402
-from case_tls_refused import Authority, read, serialization, write, x509  # noqa: E402
-from cluster import Missing, Mount, check, equal, run_case, wait_for  # noqa: E402
-from gateway import PATIENT, Events, Gateway, problem  # noqa: E402
+from case_member_addresses import set_clock, wrong_clock
+from case_tls_refused import Authority, read, serialization, write, x509
+from cluster import Missing, Mount, check, equal, run_case, wait_for
+from gateway import PATIENT, Events, Gateway, problem
 
 DAY_S = 86400
 

@@ -4,11 +4,8 @@
 import os
 import shutil
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import boot_ns, check, run_case, wait_for  # noqa: E402
+from cluster import boot_ns, check, run_case, wait_for
 
 
 def start(*words, wait="10m", **options):

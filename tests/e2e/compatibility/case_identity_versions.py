@@ -6,13 +6,10 @@ import contextlib
 import errno
 import fcntl
 import os
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import released  # noqa: E402
-from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
-from two_hosts import LIMITS, expect_locked, mount_pair, run_checks, try_lock, wait_level  # noqa: E402
+import released
+from cluster import check, equal, expect_errno, run_case, wait_for
+from two_hosts import LIMITS, expect_locked, mount_pair, run_checks, try_lock, wait_level
 
 
 def directory_rename_is_refused(a, _):

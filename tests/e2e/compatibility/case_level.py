@@ -6,12 +6,9 @@ import json
 import os
 import re
 import subprocess
-import sys
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
+from cluster import check, equal, run_case, wait_for
 
 
 def problems(c):

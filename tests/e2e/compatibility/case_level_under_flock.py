@@ -2,13 +2,10 @@
 """A flock on a file created with O_EXCL at level 0 stays held when the level rises and its holder sets the mode."""
 # seconds: 2
 import os
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import released  # noqa: E402
-from cluster import equal, run_case, wait_for  # noqa: E402
-from two_hosts import expect_locked, mount_pair, try_lock, wait_level  # noqa: E402
+import released
+from cluster import equal, run_case, wait_for
+from two_hosts import expect_locked, mount_pair, try_lock, wait_level
 
 
 def has_small_files(mount):

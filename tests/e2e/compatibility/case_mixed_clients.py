@@ -10,17 +10,14 @@ import copy
 import os
 import runpy
 import signal
-import sys
 from contextlib import ExitStack
 from pathlib import Path
 from types import SimpleNamespace
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import released  # noqa: E402
-from client_drivers import LIMIT_S, Driver, install_drivers  # noqa: E402
-from client_scenarios import run_concurrently, start_gateway, url_of  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
+import released
+from client_drivers import LIMIT_S, Driver, install_drivers
+from client_scenarios import run_concurrently, start_gateway, url_of
+from cluster import check, equal, run_case, wait_for
 
 OLD_VERSION, OLD_LEVEL = "0.4.0", 7
 

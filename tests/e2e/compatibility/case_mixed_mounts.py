@@ -11,14 +11,11 @@ import fcntl
 import os
 import shutil
 import subprocess
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import released  # noqa: E402
-from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
+import released
+from cluster import check, equal, expect_errno, run_case, wait_for
 
 OPTIONS = "ttl=10m,session_ttl=10m,timeout=60s,dircache=0"
 

@@ -22,14 +22,12 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib"), os.path.join(E2E, "fs")]
-import released  # noqa: E402
-from cluster import Mount, Process, check, equal, expect_errno, run_case, wait_for  # noqa: E402
-from gate import Gate  # noqa: E402
-from jobs import (OTHER_USER, USER, Queue, as_user, install, public_copy, replace_daemon,  # noqa: E402
+import released
+from cluster import Mount, Process, check, equal, expect_errno, run_case, wait_for
+from gate import Gate
+from jobs import (OTHER_USER, USER, Queue, as_user, install, public_copy, replace_daemon,
                   wait_for_keepalives)
-from leader import STABLE_LEADER  # noqa: E402
+from leader import STABLE_LEADER
 
 OPTIONS = "ttl=10m,session_ttl=10m,timeout=60s"
 LOCKS = ("exclusive", "shared", "range", "lease", "kept")

@@ -7,13 +7,10 @@ once instead of looping forever."""
 import fcntl
 import os
 import resource
-import sys
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import released  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
+import released
+from cluster import check, equal, run_case, wait_for
 
 LOCKS = 1100
 

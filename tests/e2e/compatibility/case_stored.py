@@ -14,17 +14,15 @@ import hashlib
 import json
 import os
 import stat
-import sys
 import tarfile
 from dataclasses import dataclass, field
 from types import SimpleNamespace
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import Mount, check, equal, run_case  # noqa: E402
-from released import is_at_least  # noqa: E402
-from restored import restore  # noqa: E402
+from cluster import Mount, check, equal, run_case
+from released import is_at_least
+from restored import restore
 
+E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 RAFT_PORT, CLIENT_PORT = 28000, 28100  # Plus the node's id.  The stored data fixes these ports.
 MOUNT_OPTIONS = "ttl=10m,timeout=60s"
 HISTORY_AGE = "3650d"  # The stored records must not expire as the archive ages.

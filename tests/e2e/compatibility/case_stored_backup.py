@@ -4,15 +4,12 @@
 # released: yes
 # sanitized: no
 import os
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
-from recovery.case_backup import CA, REINSTALL, RESTORE, use  # noqa: E402
-from released import RELEASES, programs  # noqa: E402
-from typist import Typist  # noqa: E402
+from cluster import check, equal, run_case
+from machines import Machines
+from recovery.case_backup import CA, REINSTALL, RESTORE, use
+from released import RELEASES, programs
+from typist import Typist
 
 NAMES = ("holdfast", "holdfastd", "mount.holdfast")
 

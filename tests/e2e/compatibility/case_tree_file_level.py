@@ -6,12 +6,9 @@ any other lock, but is invisible to it."""
 # sanitized: no
 import errno
 import os
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import released  # noqa: E402
-from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
+import released
+from cluster import check, equal, expect_errno, run_case, wait_for
 
 TREE = "deploy/.holdfast"
 

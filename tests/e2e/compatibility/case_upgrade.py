@@ -14,22 +14,20 @@ increase, and no lock is lost or granted twice.
 # sanitized: no
 import os
 import re
-import sys
 import threading
 import time
 import urllib.request
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib"), os.path.join(E2E, "..", "linear")]
-import history  # noqa: E402
-import report  # noqa: E402
-import safety  # noqa: E402
-import seed  # noqa: E402
-from cluster import Failed, Process, check, equal, run_case, wait_for  # noqa: E402
-from gateway import Gateway  # noqa: E402
-from released import hold_level, programs, release_level, start_node, wait_newest_level, with_programs  # noqa: E402
-from restored import flock, told  # noqa: E402
+import history
+import report
+import safety
+import seed
+from cluster import Failed, Process, check, equal, run_case, wait_for
+from gateway import Gateway
+from released import hold_level, programs, release_level, start_node, wait_newest_level, with_programs
+from restored import flock, told
 
+E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 TTL_MS = 3000
 RATE = 30  # Lock attempts per second of each process on a mount.
 LOCKS = {"oexcl": 4, "flock": 4, "http": 2}

@@ -16,9 +16,9 @@ import telemetry
 from client_drivers import LANGUAGES, install_drivers
 from client_scenarios import start_gateway
 from cluster import Failed, check, equal, wait_for
+from dead_clients.hosts import FIREWALL, KINDS, LOCK, LONG_S, MODES, SPARE, TREE, Host, nft
+from dead_clients.probes import MOUNT_TAKES, NAME_TAKES, OK, read_all, take
 from gateway import Events
-from hosts import FIREWALL, KINDS, LOCK, LONG_S, MODES, SPARE, TREE, Host, nft
-from probes import MOUNT_TAKES, NAME_TAKES, OK, read_all, take
 from wire import decode, one
 
 TTL_S = 6

@@ -9,7 +9,7 @@ import struct
 import subprocess
 from pathlib import Path
 
-from hosts import LOCK, LONG_S, SPARE, TREE
+from dead_clients.hosts import LOCK, LONG_S, SPARE, TREE
 
 OK = "ok"
 # The JSON fields that are compared.

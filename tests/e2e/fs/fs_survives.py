@@ -4,15 +4,13 @@ import contextlib
 import os
 import select
 import signal
-import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from fs_control import Events, control  # noqa: E402
-from inotify import DELETE_SELF, Inotify  # noqa: E402
-from mountlib import Mount, Node, acquire, expire_soon, fails, is_running, say, take, wait_until  # noqa: E402
-from mountlib import daemon_pid as daemon  # noqa: E402
+from fs_control import Events, control
+from inotify import DELETE_SELF, Inotify
+from mountlib import Mount, Node, acquire, expire_soon, fails, is_running, say, take, wait_until
+from mountlib import daemon_pid as daemon
 
 OPTIONS = None
 

@@ -5,13 +5,10 @@ requests."""
 import base64
 import json
 import os
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_late import Bench  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import LONG_TIMEOUT, Gateway, problem, read_answer  # noqa: E402
+from case_late import Bench
+from cluster import check, equal, run_case, wait_for
+from gateway import LONG_TIMEOUT, Gateway, problem, read_answer
 
 PASSWORD = "3b0a8f52c1d94e6f8b7a"
 PROTOCOL = {"fleet-lock-protocol": "true"}

@@ -3,15 +3,12 @@
 # seconds: 22
 import os
 import re
-import sys
 import threading
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import PATIENT, Gateway, problem, read_answer, request  # noqa: E402
-from leader import STABLE_LEADER  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from gateway import PATIENT, Gateway, problem, read_answer, request
+from leader import STABLE_LEADER
 
 SECONDS = 60  # Only detects a hang.
 

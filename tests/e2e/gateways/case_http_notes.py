@@ -2,12 +2,9 @@
 """A holder changes its note over HTTP, and events carry the notes that all users may read."""
 # seconds: 5
 import os
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import equal, run_case, wait_for  # noqa: E402
-from gateway import PATIENT, Events, Gateway, read_answer  # noqa: E402
+from cluster import equal, run_case, wait_for
+from gateway import PATIENT, Events, Gateway, read_answer
 
 
 def note_of(g, name):

@@ -6,13 +6,10 @@ import fcntl
 import itertools
 import os
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import equal, run_case  # noqa: E402
-from gateway import LONG_TIMEOUT, PATIENT, Events, Gateway  # noqa: E402
-from signer import Signer  # noqa: E402
+from cluster import equal, run_case
+from gateway import LONG_TIMEOUT, PATIENT, Events, Gateway
+from signer import Signer
 
 SECRET = "s3cret"
 

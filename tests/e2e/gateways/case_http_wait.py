@@ -2,18 +2,14 @@
 """Waiting over HTTP: wait leases through two gateways, and a plain wait whose host is silent."""
 # seconds: 15
 import ctypes
-import os
 import socket
 import struct
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import PATIENT, Gateway, problem, read_answer, request  # noqa: E402
-from gateways.case_fleetlock import basic, let_in  # noqa: E402
-from gateways.case_http_any import SECONDS, body, n_queued, wait_queued  # noqa: E402
-from leader import STABLE_LEADER  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from gateway import PATIENT, Gateway, problem, read_answer, request
+from gateways.case_fleetlock import basic, let_in
+from gateways.case_http_any import SECONDS, body, n_queued, wait_queued
+from leader import STABLE_LEADER
 
 DAY = 86400
 SO_ATTACH_FILTER = 26

@@ -2,14 +2,9 @@
 """A gateway that cannot reach the cluster reports the cause in its log and in /readyz: a wrong port, missing
 certificates or no quorum.  It also reports the recovery."""
 # seconds: 7
-import os
-import sys
-
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from fields import logged  # noqa: E402
-from gateway import Gateway  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from fields import logged
+from gateway import Gateway
 
 
 def outages(gateway, address):

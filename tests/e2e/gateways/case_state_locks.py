@@ -1,15 +1,11 @@
 #!/usr/bin/python3
 """Locking for Terraform's `http` backend: every method and response, retries and malformed requests."""
 # seconds: 1
-import os
 import re
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
-from gateway import LONG_TIMEOUT, Gateway, problem  # noqa: E402
-from gateways.case_fleetlock import basic, let_in  # noqa: E402
+from cluster import check, equal, run_case
+from gateway import LONG_TIMEOUT, Gateway, problem
+from gateways.case_fleetlock import basic, let_in
 
 
 def info(lock_id, **more):

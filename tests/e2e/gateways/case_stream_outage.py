@@ -1,13 +1,8 @@
 #!/usr/bin/python3
 """Event streams survive an election.  A gateway that has lost the cluster ends them and refuses new ones."""
 # seconds: 30
-import os
-import sys
-
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import equal, run_case, wait_for  # noqa: E402
-from gateway import PATIENT, Events, Gateway, problem  # noqa: E402
+from cluster import equal, run_case, wait_for
+from gateway import PATIENT, Events, Gateway, problem
 
 PATHS = "/locks/job/events", "/events"
 

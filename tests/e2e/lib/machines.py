@@ -11,14 +11,12 @@ import select
 import shutil
 import socket
 import subprocess
-import sys
 
 from cluster import Skip, check, unmount
 
-TESTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-sys.path.insert(0, os.path.join(TESTS, "linear"))
-from network import Network  # noqa: E402
+from network import Network
 
+TESTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 CLONE_NEWNS = 0x20000
 # Hide any Holdfast that is installed on the host.  An overlay on / exposes the files that tests/isolate has hidden, so
 # they are hidden again.

@@ -109,7 +109,6 @@ def main():
     cluster.Test.program = lambda test, name: shutil.which(name) or built(test, name)
     cluster.Process = UnitProcess
     del sys.argv[0]
-    sys.path.insert(0, os.path.dirname(sys.argv[0]))
     try:
         runpy.run_path(sys.argv[0], run_name="__main__")
     except SystemExit as e:

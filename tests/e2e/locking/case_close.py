@@ -6,12 +6,9 @@ import fcntl
 import os
 import signal
 import struct
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_run import realtime  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
+from case_run import realtime
+from cluster import check, equal, run_case
 
 ROUNDS = 150  # Per kind of lock.
 EX, SH, NB, UN = fcntl.LOCK_EX, fcntl.LOCK_SH, fcntl.LOCK_NB, fcntl.LOCK_UN

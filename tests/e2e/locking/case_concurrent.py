@@ -13,17 +13,14 @@ import multiprocessing
 import os
 import re
 import struct
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "..", "linear"), os.path.join(E2E, "lib")]
-from cluster import check, run_case, wait_for  # noqa: E402
-from faulty_relay import start_behind_relay  # noqa: E402
-from progress import check_progress  # noqa: E402
-from seed import rng  # noqa: E402
-from file_model import UNKNOWN, Call, History, describe, find_unexplained  # noqa: E402
+from cluster import check, run_case, wait_for
+from faulty_relay import start_behind_relay
+from progress import check_progress
+from seed import rng
+from file_model import UNKNOWN, Call, History, describe, find_unexplained
 
 ROUNDS = 80
 NAMES = "abc"

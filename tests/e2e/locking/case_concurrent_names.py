@@ -12,16 +12,13 @@ import fcntl
 import itertools
 import multiprocessing
 import os
-import sys
 import time
 from dataclasses import dataclass, field
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import Failed, check, equal, run_case  # noqa: E402
-from faulty_relay import start_behind_relay  # noqa: E402
-from progress import check_progress  # noqa: E402
-from seed import rng  # noqa: E402
+from cluster import Failed, check, equal, run_case
+from faulty_relay import start_behind_relay
+from progress import check_progress
+from seed import rng
 
 ROUNDS, ATTEMPTS = 40, 5
 NAME, ALIAS = "job", "alias"

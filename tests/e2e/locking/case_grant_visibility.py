@@ -3,11 +3,8 @@
 # seconds: 3
 import fcntl
 import os
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import equal, run_case  # noqa: E402
+from cluster import equal, run_case
 
 ROUNDS = 50
 

@@ -5,13 +5,10 @@ import datetime
 import errno
 import fcntl
 import os
-import sys
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
-from two_hosts import mount_pair, run_checks, start_cluster, try_lock  # noqa: E402
+from cluster import check, equal, expect_errno, run_case, wait_for
+from two_hosts import mount_pair, run_checks, start_cluster, try_lock
 
 
 def hard_link_outlives_the_original_name(a, b):

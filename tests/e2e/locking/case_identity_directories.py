@@ -4,12 +4,9 @@
 import errno
 import os
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import equal, expect_errno, run_case, wait_for  # noqa: E402
-from two_hosts import expect_locked, finish, mount_pair, run_checks, start_cluster  # noqa: E402
+from cluster import equal, expect_errno, run_case, wait_for
+from two_hosts import expect_locked, finish, mount_pair, run_checks, start_cluster
 
 
 def rotate(host):

@@ -4,13 +4,10 @@
 import fcntl
 import os
 import select
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import inotify  # noqa: E402
-from cluster import Process, check, equal, run_case, wait_for  # noqa: E402
-from two_hosts import expect_locked, try_lock, wait_level  # noqa: E402
+import inotify
+from cluster import Process, check, equal, run_case, wait_for
+from two_hosts import expect_locked, try_lock, wait_level
 
 SECONDS = 60
 

@@ -7,13 +7,10 @@ only on older kernels (tests/stress/old_kernel).  None means that a retry was mi
 import errno
 import os
 import re
-import sys
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import Failed, equal, expect_errno, run_case, wait_for  # noqa: E402
+from cluster import Failed, equal, expect_errno, run_case, wait_for
 
 LIMIT_S = 120
 QUERY_TIMEOUTS = 'holdfast_client_request_failures_total{kind="query",reason="timeout"}'

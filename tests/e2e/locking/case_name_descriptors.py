@@ -6,12 +6,9 @@ import fcntl
 import itertools
 import os
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, expect_errno, run_case  # noqa: E402
-from two_hosts import expect_locked, mount_pair, run_checks, start_cluster, try_lock, wait_level  # noqa: E402
+from cluster import check, equal, expect_errno, run_case
+from two_hosts import expect_locked, mount_pair, run_checks, start_cluster, try_lock, wait_level
 
 
 def lock_stays_with_the_remaining_name(a, b):

@@ -4,12 +4,9 @@
 import errno
 import os
 import re
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
-from two_hosts import expect_locked, mount_pair, run_checks, start_cluster, try_lock  # noqa: E402
+from cluster import check, equal, expect_errno, run_case, wait_for
+from two_hosts import expect_locked, mount_pair, run_checks, start_cluster, try_lock
 
 CREATE_NAMES = ("os.mkdir('deploy.lock'); os.mkdir('service'); os.symlink('target', 'symlink')\n"
                 "os.write(os.open('pid', os.O_CREAT | os.O_EXCL | os.O_WRONLY), b'4242'); os.link('pid', 'record')")

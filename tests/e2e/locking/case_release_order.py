@@ -2,14 +2,10 @@
 """After a leader change, the rename of a killed flock holder does not replace what the next holder has written."""
 # seconds: 5
 import fcntl
-import os
-import sys
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import equal, run_case  # noqa: E402
-from two_hosts import mount_pair, run_checks, wait_level  # noqa: E402
+from cluster import equal, run_case
+from two_hosts import mount_pair, run_checks, wait_level
 
 ROUNDS = 5
 HOLDER = """

@@ -5,12 +5,9 @@ import errno
 import os
 import signal
 import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
+from cluster import check, equal, expect_errno, run_case, wait_for
 
 LIMIT_S = 120
 OTHER_UID = 65534

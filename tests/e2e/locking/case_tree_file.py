@@ -7,13 +7,10 @@ import errno
 import fcntl
 import os
 import subprocess
-import sys
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import inotify  # noqa: E402
-from cluster import check, equal, expect_errno, run_case, unmount, wait_for  # noqa: E402
+import inotify
+from cluster import check, equal, expect_errno, run_case, unmount, wait_for
 
 TREE = "deploy/.holdfast"
 OPTIONS = "dirwatch,ttl=10m,timeout=60s,session_ttl=10m,host="

@@ -6,13 +6,10 @@ import fcntl
 import os
 import shutil
 import subprocess
-import sys
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_run import mentions  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
+from case_run import mentions
+from cluster import check, equal, run_case, wait_for
 
 PATIENT = ["--ttl", "10m", "--timeout", "60s"]
 PATIENCE_S = 1.5  # A waiter keeps later requests back for at least this long.

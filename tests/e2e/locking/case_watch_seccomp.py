@@ -9,10 +9,8 @@ import os
 import subprocess
 import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import Mount, check, equal, run_case, unmount, wait_for  # noqa: E402
-from inotify import CREATE, DELETE, DELETE_SELF, MOVED_TO, Inotify  # noqa: E402
+from cluster import Mount, check, equal, run_case, unmount, wait_for
+from inotify import CREATE, DELETE, DELETE_SELF, MOVED_TO, Inotify
 
 OPTIONS = "ttl=10m,session_ttl=10m,timeout=60s,dirwatch,log_level=debug"
 NEWER_CALLS = ("openat2", "close_range", "open_tree")

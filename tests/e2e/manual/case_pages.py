@@ -9,17 +9,15 @@ checks that their programs and options exist."""
 # seconds: 45
 # sanitized: no
 import os
-import sys
 import tempfile
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import pages  # noqa: E402
-from cluster import check, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
-from usage import Usage  # noqa: E402
+import pages
+from cluster import check, run_case
+from machines import Machines
+from usage import Usage
 
+E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 ROOT = os.path.join(E2E, "..", "..")
 LIMIT_S = 400  # For one page; a restore waits for 30 s.
 READY_S = 5  # How long to wait for a background command to listen or mount.

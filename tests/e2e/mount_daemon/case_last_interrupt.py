@@ -5,11 +5,8 @@ With AddressSanitizer, the exit status also shows that the mount has freed the i
 # seconds: 5
 import os
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import equal, run_case  # noqa: E402
+from cluster import equal, run_case
 
 ROUNDS = 30  # The interrupt must arrive together with the cluster's response.
 CALLERS = 6

@@ -4,11 +4,8 @@
 # sanitized: no
 import os
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, is_mounted, run_case, unmount  # noqa: E402
+from cluster import check, equal, is_mounted, run_case, unmount
 
 FUSE_POSIX_LOCKS = 1 << 1
 FUSE_FLOCK_LOCKS = 1 << 10

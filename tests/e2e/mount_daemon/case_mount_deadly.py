@@ -5,15 +5,12 @@ processes only see a pause and keep their locks."""
 # sanitized: no
 import os
 import re
-import sys
 import threading
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
-from errno import EIO  # noqa: E402
-from inotify import CREATE, Inotify  # noqa: E402
+from cluster import check, equal, expect_errno, run_case, wait_for
+from errno import EIO
+from inotify import CREATE, Inotify
 
 
 class Innocent(threading.Thread):

@@ -8,10 +8,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
-from service_manager import Manager  # noqa: E402
+from cluster import check, equal, run_case
+from service_manager import Manager
 
 LIMIT_S = 60
 HOLDER = """

@@ -4,14 +4,11 @@
 # sanitized: no
 import os
 import re
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import Process, check, equal, run_case, wait_for  # noqa: E402
-from jobs import OTHER_USER, USER, as_user, public_copy  # noqa: E402
+from cluster import Process, check, equal, run_case, wait_for
+from jobs import OTHER_USER, USER, as_user, public_copy
 
 LOOP_S = 20  # Twice the TTL of a session, of a job and of the kept lease.
 # Repeats a call until a file exists, and prints each errno.

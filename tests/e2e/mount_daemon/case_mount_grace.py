@@ -7,11 +7,9 @@ import signal
 import subprocess
 import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_run import SECONDS, flock_free, realtime, state, try_all  # noqa: E402
-from cluster import boot_ns, check, equal, run_case, wait_for  # noqa: E402
-from run_command.case_run_grace import STUBBORN, check_order, taker  # noqa: E402
+from case_run import SECONDS, flock_free, realtime, state, try_all
+from cluster import boot_ns, check, equal, run_case, wait_for
+from run_command.case_run_grace import STUBBORN, check_order, taker
 
 # Takes the lock argv[2] in the way that argv[3] names.  With "child", a child keeps the descriptor open.
 LOCK = r"""

@@ -3,13 +3,10 @@
 drop them.  Otherwise every later start would receive them again, and users of the mount would hang."""
 # seconds: 5
 import os
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, expect_errno, run_case  # noqa: E402
-from errno import ECONNABORTED, ENOTCONN  # noqa: E402
-from service_manager import Manager  # noqa: E402
+from cluster import check, equal, expect_errno, run_case
+from errno import ECONNABORTED, ENOTCONN
+from service_manager import Manager
 
 
 def read(directory, name, field):

@@ -5,14 +5,11 @@ daemon cannot be reaped until that request completes, so the next daemon must se
 import contextlib
 import os
 import signal
-import sys
 import threading
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from inotify import CREATE, Inotify  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from inotify import CREATE, Inotify
 
 OPTIONS = "ttl=10m,timeout=60s,session_ttl=10m"
 PATIENCE_S = 60

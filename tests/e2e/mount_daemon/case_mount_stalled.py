@@ -6,13 +6,10 @@ import errno
 import os
 import signal
 import subprocess
-import sys
 from types import SimpleNamespace
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import Mount, Process, check, equal, expect_errno, run_case, unmount, wait_for  # noqa: E402
-from jobs import replace_daemon, restarts, stop_daemon  # noqa: E402
+from cluster import Mount, Process, check, equal, expect_errno, run_case, unmount, wait_for
+from jobs import replace_daemon, restarts, stop_daemon
 
 # A TTL of 3 s is shorter than the longest timeout of the watchdog, so the watchdog has to adapt to it.
 SHORT_SESSION = "ttl=10m,session_ttl=3s,timeout=60s"

@@ -10,11 +10,9 @@ import sys
 import tempfile
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from inotify import CREATE, Inotify  # noqa: E402
-from seed import rng  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from inotify import CREATE, Inotify
+from seed import rng
 
 BURSTS = 30  # Each has one to three kills.
 PATIENCE_S = 60

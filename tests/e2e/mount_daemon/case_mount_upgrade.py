@@ -11,10 +11,8 @@ import signal
 import subprocess
 import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, expect_errno, is_mounted, run_case, unmount, wait_for  # noqa: E402
-from errno import ECONNABORTED, ENOTCONN  # noqa: E402
+from cluster import check, equal, expect_errno, is_mounted, run_case, unmount, wait_for
+from errno import ECONNABORTED, ENOTCONN
 
 WAITER = """
 import fcntl, os, sys

@@ -13,18 +13,15 @@ import select
 import signal
 import socket
 import subprocess
-import sys
 import time
 from types import SimpleNamespace
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from service_manager import Manager  # noqa: E402
-from cluster import Mount, Process, check, equal, run_case, wait_for  # noqa: E402
-from inotify import CREATE, Inotify  # noqa: E402
-from jobs import (OTHER_USER, USER, Queue, as_user, public_copy, replace_daemon, stop_daemon,  # noqa: E402
+from service_manager import Manager
+from cluster import Mount, Process, check, equal, run_case, wait_for
+from inotify import CREATE, Inotify
+from jobs import (OTHER_USER, USER, Queue, as_user, public_copy, replace_daemon, stop_daemon,
                   wait_for_keepalives)
-from leader import STABLE_LEADER  # noqa: E402
+from leader import STABLE_LEADER
 
 OPTIONS = "ttl=10m,timeout=60s,session_ttl=10m"
 

@@ -3,12 +3,9 @@
 # seconds: 20
 import os
 import subprocess
-import sys
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
+from cluster import check, equal, run_case
 
 
 def idle_lease_keeps_running(c):

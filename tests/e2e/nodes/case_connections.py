@@ -5,13 +5,10 @@
 import contextlib
 import os
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import wire  # noqa: E402
-from cluster import Process, check, equal, run_case, wait_for  # noqa: E402
-from leader import STABLE_LEADER  # noqa: E402
+import wire
+from cluster import Process, check, equal, run_case, wait_for
+from leader import STABLE_LEADER
 
 LIMIT = 16
 

@@ -9,15 +9,12 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
-from gateway import PATIENT, Events, Gateway  # noqa: E402
-from leader import STABLE_LEADER  # noqa: E402
+from cluster import check, equal, expect_errno, run_case, wait_for
+from gateway import PATIENT, Events, Gateway
+from leader import STABLE_LEADER
 
 USER = 60001
 OPTIONS = "ttl=10m,timeout=60s,session_ttl=10m"

@@ -6,13 +6,10 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import telemetry  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
+import telemetry
+from cluster import check, equal, run_case, wait_for
 
 
 def no_leader(nodes):

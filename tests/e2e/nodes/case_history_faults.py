@@ -3,13 +3,10 @@
 # seconds: 20
 import os
 import pathlib
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from commands.case_json import judge  # noqa: E402
-from gateway import PATIENT, Gateway, problem  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from commands.case_json import judge
+from gateway import PATIENT, Gateway, problem
 
 
 def add_holds(c, g, tokens):

@@ -4,14 +4,11 @@
 import os
 import pathlib
 import struct
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import telemetry  # noqa: E402
-from cluster import Process, check, equal, run_case, wait_for  # noqa: E402
-from gateway import PATIENT, Gateway, read_answer, request  # noqa: E402
-from wire import decode, field, one  # noqa: E402
+import telemetry
+from cluster import Process, check, equal, run_case, wait_for
+from gateway import PATIENT, Gateway, read_answer, request
+from wire import decode, field, one
 
 QUERY, HISTORY, UNLISTED = 4, 9, 3
 RECORDS, TOTALS = 1, 2

@@ -5,13 +5,10 @@ import contextlib
 import http.client
 import os
 import socket
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import Mount, check, equal, run_case, wait_for  # noqa: E402
-from fields import logged  # noqa: E402
-from gateway import Gateway  # noqa: E402
+from cluster import Mount, check, equal, run_case, wait_for
+from fields import logged
+from gateway import Gateway
 
 
 class FullPipe:

@@ -1,14 +1,10 @@
 #!/usr/bin/python3
 """A cluster grows to 32 nodes, and every program accepts a list of that many."""
 # seconds: 5
-import os
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
-from gateway import PATIENT, Gateway  # noqa: E402
+from cluster import check, equal, run_case
+from gateway import PATIENT, Gateway
 
 LIMIT = 32
 MEMBER_ADD = 0

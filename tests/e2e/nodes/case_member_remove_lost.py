@@ -1,15 +1,11 @@
 #!/usr/bin/python3
 """`member remove` reports the right result when the leader's response is lost."""
 # seconds: 5
-import os
 import socket
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import wire  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
-from proxy import Relay  # noqa: E402
+import wire
+from cluster import check, equal, run_case
+from proxy import Relay
 
 MEMBER_REMOVE = 3
 

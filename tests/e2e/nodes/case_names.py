@@ -10,13 +10,10 @@ import shutil
 import socket
 import struct
 import subprocess
-import sys
 import threading
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import prometheus  # noqa: E402
-from cluster import Missing, equal, run_case, wait_for  # noqa: E402
+import prometheus
+from cluster import Missing, equal, run_case, wait_for
 
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
 GOOD, SILENT = "127.0.0.62", "127.0.0.61"

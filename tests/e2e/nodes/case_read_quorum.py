@@ -4,13 +4,10 @@
 import contextlib
 import errno
 import os
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, run_case, wait_for  # noqa: E402
-from proxy import Relay  # noqa: E402
-from wire import Failure  # noqa: E402
+from cluster import check, run_case, wait_for
+from proxy import Relay
+from wire import Failure
 
 # Node 1 does not step down while it is partitioned.  It is also slow to vote, so node 2 does not wait for it.
 OPTIONS = {1: ("--election-timeout-ms", "60000"), 2: ("--bootstrap",), 3: ()}

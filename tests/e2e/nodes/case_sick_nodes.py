@@ -5,13 +5,10 @@
 import http.client
 import os
 import shutil
-import sys
 from pathlib import Path
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import Events, Gateway  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from gateway import Events, Gateway
 
 
 def start(t, node):

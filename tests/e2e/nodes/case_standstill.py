@@ -4,15 +4,12 @@ election and keep their leader."""
 # seconds: 25
 # sanitized: no
 import os
-import sys
 import threading
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import equal, run_case  # noqa: E402
-from leader import LeaderClient, stop_node  # noqa: E402
-from load import Load  # noqa: E402
+from cluster import equal, run_case
+from leader import LeaderClient, stop_node
+from load import Load
 
 ELECTION_MS = 2000
 LONG_S = 4.5  # The randomized election timeout is one to two times the value above.

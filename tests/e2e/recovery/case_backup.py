@@ -2,14 +2,9 @@
 """`holdfast backup` refuses unsafe restores, and a restore keeps the revocations that a surviving file knows."""
 # seconds: 60
 # sanitized: no
-import os
-import sys
-
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
-from typist import Typist, commands  # noqa: E402
+from cluster import check, equal, run_case
+from machines import Machines
+from typist import Typist, commands
 
 CA = "/etc/holdfast/ca"
 DATA = "/var/lib/holdfast/node"

@@ -5,17 +5,13 @@ The cluster is the one from MANUAL SETUP in holdfastd(8).  The mounts start firs
 them is on the host of a node.  No lock is granted until a quorum is back, and then every mount can lock."""
 # seconds: 30
 # sanitized: no
-import os
-import sys
 import tempfile
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
-from man_examples import HOSTS, run_section  # noqa: E402
-from typist import Typist  # noqa: E402
+from cluster import check, equal, run_case
+from machines import Machines
+from man_examples import HOSTS, run_section
+from typist import Typist
 
 LIMIT_S = 120
 # Add a second mount, on the host of node 2.

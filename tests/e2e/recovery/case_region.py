@@ -3,14 +3,9 @@
 during a partition.  A take-over from a working cluster is refused."""
 # seconds: 25
 # sanitized: no
-import os
-import sys
-
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import equal, run_case, wait_for  # noqa: E402
-from machines import Machines  # noqa: E402
-from regions import FAR, FIRST, SECOND, Regions  # noqa: E402
+from cluster import equal, run_case, wait_for
+from machines import Machines
+from regions import FAR, FIRST, SECOND, Regions
 
 CHANGES = "mkdir -p /locks/%s/{1..500}"
 

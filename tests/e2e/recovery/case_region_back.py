@@ -3,16 +3,12 @@
 the new cluster.  Its machines then join the new cluster and take back the leadership without losing a lock."""
 # seconds: 35
 # sanitized: no
-import os
 import re
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from machines import Machines  # noqa: E402
-from regions import FIRST, SECOND, Regions  # noqa: E402
-from typist import commands, roles  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from machines import Machines
+from regions import FIRST, SECOND, Regions
+from typist import commands, roles
 
 TAKE_OVER = "holdfast cluster take-over --yes --wait 0"
 LOCK = "(set -C; echo mine >/locks/%s)"

@@ -4,14 +4,11 @@ holders, and no state that the standbys had replicated is lost."""
 # seconds: 35
 # sanitized: no
 import os
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
-from regions import FIRST, SECOND, Regions  # noqa: E402
-from typist import commands, roles  # noqa: E402
+from cluster import check, equal, run_case
+from machines import Machines
+from regions import FIRST, SECOND, Regions
+from typist import commands, roles
 
 TAKE_OVER = "holdfast cluster take-over --yes --wait 3s"
 # Pauses a take-over between the restore and its last check of the other nodes, until /tmp/resume exists.

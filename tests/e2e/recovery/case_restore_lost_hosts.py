@@ -5,15 +5,12 @@ The page's own test keeps all hosts intact, so it does not run the steps for los
 # seconds: 60
 # sanitized: no
 import os
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import pages  # noqa: E402
-from cluster import equal, run_case  # noqa: E402
-from machines import Machines  # noqa: E402
-from manual.case_pages import ROOT, SETUP, Reader  # noqa: E402
-from typist import Typist, commands  # noqa: E402
+import pages
+from cluster import equal, run_case
+from machines import Machines
+from manual.case_pages import ROOT, SETUP, Reader
+from typist import Typist, commands
 
 PAGE = "docs/operations/disaster-recovery.md"
 REINSTALL = """systemctl stop holdfast-mount@locks holdfastd holdfast-invitations

@@ -3,11 +3,8 @@
 # seconds: 5
 import os
 import shutil
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
+from cluster import check, equal, run_case
 
 ERA_GAP = 10**14
 

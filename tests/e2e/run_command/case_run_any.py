@@ -6,10 +6,8 @@ import os
 import signal
 import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_run import LISTENER, SECONDS, mentions, try_all  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
+from case_run import LISTENER, SECONDS, mentions, try_all
+from cluster import check, equal, run_case, wait_for
 
 # Logs its start, its end and its lock to a file.
 WORKER = r"""

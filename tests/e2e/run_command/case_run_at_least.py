@@ -8,10 +8,8 @@ import subprocess
 import sys
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_run import LISTENER, SECONDS, TAKER, flock_free, mentions, realtime, try_all  # noqa: E402
-from cluster import boot_ns, check, equal, run_case  # noqa: E402
+from case_run import LISTENER, SECONDS, TAKER, flock_free, mentions, realtime, try_all
+from cluster import boot_ns, check, equal, run_case
 
 
 def job_runs_once_per_slot(bench):

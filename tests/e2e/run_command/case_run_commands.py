@@ -6,11 +6,9 @@ import os
 import shutil
 import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_run import LISTENER, SECONDS, Bench  # noqa: E402
-from cluster import Process, check, equal, run_case, wait_for  # noqa: E402
-from proxy import LateAnswers  # noqa: E402
+from case_run import LISTENER, SECONDS, Bench
+from cluster import Process, check, equal, run_case, wait_for
+from proxy import LateAnswers
 
 NOBODY = {"user": 65534, "group": 65534, "extra_groups": []}
 

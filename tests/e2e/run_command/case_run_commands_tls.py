@@ -4,14 +4,11 @@
 # sanitized: no
 import os
 import socket
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import equal, run_case  # noqa: E402
-from run_command.case_run_commands import (  # noqa: E402
+from cluster import equal, run_case
+from run_command.case_run_commands import (
     NOBODY, QuietBench, finished_run_emits_a_release_event, uncontended_run_costs_two_log_entries)
-from wire import Client, decode, field, one  # noqa: E402
+from wire import Client, decode, field, one
 
 
 class SocketClient(Client):

@@ -9,11 +9,9 @@ import subprocess
 import sys
 import time
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_run import mentions  # noqa: E402
-from cluster import boot_ns, check, equal, run_case, wait_for  # noqa: E402
-from seed import rng  # noqa: E402
+from case_run import mentions
+from cluster import boot_ns, check, equal, run_case, wait_for
+from seed import rng
 
 SECONDS = 60  # Only detects a hang.
 

@@ -7,11 +7,9 @@ import signal
 import subprocess
 import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_run import SECONDS, TAKER, flock_free, realtime, state, try_all  # noqa: E402
-from cluster import boot_ns, check, equal, run_case, wait_for  # noqa: E402
-from run_command.case_run_descendants import full_pipe  # noqa: E402
+from case_run import SECONDS, TAKER, flock_free, realtime, state, try_all
+from cluster import boot_ns, check, equal, run_case, wait_for
+from run_command.case_run_descendants import full_pipe
 
 GRACE_NS = 2e9
 

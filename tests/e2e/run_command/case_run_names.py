@@ -7,13 +7,10 @@ import pty
 import select
 import shutil
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_run import SECONDS, Bench, state  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
-from gateway import Gateway  # noqa: E402
+from case_run import SECONDS, Bench, state
+from cluster import check, equal, run_case
+from gateway import Gateway
 
 NOBODY = 65534
 

@@ -4,13 +4,10 @@
 import fcntl
 import os
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_run import SECONDS, flock_free  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
-from run_command.case_run_names import NameBench  # noqa: E402
+from case_run import SECONDS, flock_free
+from cluster import check, equal, run_case
+from run_command.case_run_names import NameBench
 
 
 def name_conflicts_with_flock(bench, mount):

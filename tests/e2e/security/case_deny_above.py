@@ -4,16 +4,13 @@
 import errno
 import fcntl
 import os
-import sys
 from pathlib import Path
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_node_policy import cli  # noqa: E402
-from cluster import check, equal, expect_errno, run_case  # noqa: E402
-from gateway import LONG_TIMEOUT, PATIENT, Gateway  # noqa: E402
-from security.case_password_hashes import PLAINTEXT, basic  # noqa: E402
-from signer import Signer  # noqa: E402
+from case_node_policy import cli
+from cluster import check, equal, expect_errno, run_case
+from gateway import LONG_TIMEOUT, PATIENT, Gateway
+from security.case_password_hashes import PLAINTEXT, basic
+from signer import Signer
 
 POLICY = {
     "version": 1,

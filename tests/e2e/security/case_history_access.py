@@ -4,15 +4,12 @@
 import json
 import os
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_node_policy import policy, write  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
-from gateway import Gateway  # noqa: E402
-from gateways.case_fleetlock import basic, let_in  # noqa: E402
-from jobs import as_user, public_copy  # noqa: E402
+from case_node_policy import policy, write
+from cluster import check, equal, run_case
+from gateway import Gateway
+from gateways.case_fleetlock import basic, let_in
+from jobs import as_user, public_copy
 
 
 def hold(m, name, mode, note):

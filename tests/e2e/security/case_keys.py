@@ -9,15 +9,12 @@ import os
 import re
 import signal
 import socket
-import sys
 import threading
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from fields import logged  # noqa: E402
-from gateway import LONG_TIMEOUT, Gateway, problem  # noqa: E402
-from key_server import ISSUER, Key, KeyServer, key_set  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from fields import logged
+from gateway import LONG_TIMEOUT, Gateway, problem
+from key_server import ISSUER, Key, KeyServer, key_set
 
 POLICY = """{"version": 1, "roles": {"all": {"allow": [{"verbs": ["read"], "paths": ["/"]}]}},
              "bindings": [{"subject": "*", "roles": ["all"]}]}"""

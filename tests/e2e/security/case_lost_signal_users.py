@@ -6,12 +6,10 @@ import signal
 import subprocess
 import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_run import state  # noqa: E402
-from cluster import check, equal, run_case, unmount, wait_for  # noqa: E402
-from jobs import replace_daemon  # noqa: E402
-from mount_daemon.case_mount_stalled import break_mount  # noqa: E402
+from case_run import state
+from cluster import check, equal, run_case, unmount, wait_for
+from jobs import replace_daemon
+from mount_daemon.case_mount_stalled import break_mount
 
 USER, OTHER = 60001, 60002
 # A service whose job locks a file as USER and exits.  The service keeps the file open, and takes the real, effective

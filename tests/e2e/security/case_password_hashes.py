@@ -4,13 +4,10 @@
 import base64
 import json
 import os
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
-from gateway import Gateway  # noqa: E402
+from cluster import check, equal, run_case
+from gateway import Gateway
 
 PASSWORD = "correct horse.1"
 HASHES = {

@@ -10,11 +10,9 @@ import stat
 import subprocess
 import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import Failed, check, equal, expect_errno, run_case, wait_for  # noqa: E402
-from gateway import Gateway  # noqa: E402
-from two_hosts import LIMITS, run_checks, try_lock, wait_level  # noqa: E402
+from cluster import Failed, check, equal, expect_errno, run_case, wait_for
+from gateway import Gateway
+from two_hosts import LIMITS, run_checks, try_lock, wait_level
 
 ALICE, BOB, CAROL, OUTSIDER, TEAM = 5001, 5002, 5003, 5004, 5000
 CREATE = os.O_CREAT | os.O_RDWR

@@ -7,12 +7,9 @@ import fcntl
 import os
 import shutil
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import PATIENT, Gateway, problem  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from gateway import PATIENT, Gateway, problem
 
 QUOTAS = {"files": 40, "file_bytes": 4096, "directories": 20, "session_holds": 30, "holds": 60}
 GREEDY, OTHER = 60001, 60002

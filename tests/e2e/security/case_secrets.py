@@ -10,17 +10,14 @@ import os
 import pathlib
 import re
 import subprocess
-import sys
 import urllib.parse
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-import seed  # noqa: E402
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from collector import Collector  # noqa: E402
-from fields import logged  # noqa: E402
-from gateway import LONG_TIMEOUT, Gateway  # noqa: E402
-from key_server import ISSUER, Key, KeyServer, key_set  # noqa: E402
+import seed
+from cluster import check, equal, run_case, wait_for
+from collector import Collector
+from fields import logged
+from gateway import LONG_TIMEOUT, Gateway
+from key_server import ISSUER, Key, KeyServer, key_set
 
 CONTROL = "jobs/control-word"  # A lock name that is expected in the output.
 

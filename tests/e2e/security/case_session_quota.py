@@ -9,13 +9,10 @@ import os
 import select
 import shutil
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
-from run_command.case_run_commands_tls import SocketClient  # noqa: E402
-from wire import decode, one  # noqa: E402
+from cluster import check, equal, expect_errno, run_case, wait_for
+from run_command.case_run_commands_tls import SocketClient
+from wire import decode, one
 
 QUOTA = 3
 GREEDY, OTHER = 60001, 60002

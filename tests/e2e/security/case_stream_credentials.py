@@ -2,17 +2,13 @@
 """An event stream ends when its credentials stop being valid, and other streams continue."""
 # seconds: 12
 import json
-import os
 import signal
-import sys
 from pathlib import Path
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import LONG_TIMEOUT, Events, Gateway, read_answer  # noqa: E402
-from security.case_password_hashes import HASHES, PASSWORD, PLAINTEXT, basic  # noqa: E402
-from signer import Signer  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from gateway import LONG_TIMEOUT, Events, Gateway, read_answer
+from security.case_password_hashes import HASHES, PASSWORD, PLAINTEXT, basic
+from signer import Signer
 
 
 def open_streams(g, *credentials, paths=("/events", "/locks/job/events")):

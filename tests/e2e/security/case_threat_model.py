@@ -25,13 +25,10 @@ root on a node
 import os
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
-from signer import Signer  # noqa: E402
+from cluster import check, equal, run_case
+from signer import Signer
 
 USER = 60001
 DENIED = 77

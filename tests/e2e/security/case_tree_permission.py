@@ -3,12 +3,9 @@
 # seconds: 4
 import os
 import subprocess
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import equal, run_case  # noqa: E402
-from jobs import as_user, public_copy  # noqa: E402
+from cluster import equal, run_case
+from jobs import as_user, public_copy
 
 
 def main(t):
