@@ -4,9 +4,9 @@ import itertools
 import os
 import time
 
+from cluster import wait_for
 from fs_survives_locks import Call
 from gate import COMMAND, QUERY
-from mountlib import wait_until
 from races import EXCL, WINDOW_S, attempt, check_all, outcome, racing, run_concurrently
 
 # seconds: 12
@@ -25,7 +25,7 @@ def has_name(host, fd, name="job"):
 def before_each_command(race, thread, action):
     """Run an action before each of the first commands of a call that start_held() has started."""
     for _ in range(4):
-        wait_until(lambda: race.gate.held_requests() or not thread.is_alive())
+        wait_for(lambda: race.gate.held_requests() or not thread.is_alive())
         if not thread.is_alive():
             break
         action()
@@ -147,7 +147,7 @@ def test_unlink_is_not_refused_when_a_file_of_the_caller_replaces_the_entry():
             race.gate.hold(QUERY)
             thread = Call(a.unlink, "job")
             for _ in range(n_queries):
-                wait_until(lambda: race.gate.held_requests() or not thread.is_alive())
+                wait_for(lambda: race.gate.held_requests() or not thread.is_alive())
                 race.gate.deliver(QUERY)
             b.rename("second", "job")
             race.gate.deliver()

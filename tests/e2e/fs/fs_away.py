@@ -8,8 +8,8 @@ import tempfile
 import threading
 import unittest
 
-from mountlib import (Daemon, Mount, Node, acquire, fails, free_ports, is_mounted, processes_with, program, remove,
-                      take, wait_until)
+from cluster import wait_for
+from mountlib import Daemon, Mount, Node, acquire, fails, free_ports, is_mounted, processes_with, program, remove, take
 
 # seconds: 11
 OPTIONS = None
@@ -62,7 +62,7 @@ def test_mount_starts_before_its_cluster():
         with fails("ETIMEDOUT"):
             os.mkdir(d + "/d")
         assert "connected=no\n" in read(d + "/.holdfast/status"), read(d + "/.holdfast/status")
-        wait_until(lambda: read(log).count(" why=") >= 2)  # At mount time, and for the outage.
+        wait_for(lambda: read(log).count(" why=") >= 2)  # At mount time, and for the outage.
         node = Node(base, ports)
         try:
             def granted():
@@ -72,12 +72,12 @@ def test_mount_starts_before_its_cluster():
                     return False
                 return True
 
-            wait_until(granted)
+            wait_for(granted)
             with fails("EEXIST"):
                 acquire(d + "/x")
-            wait_until(lambda: " after_s=" in read(log))
+            wait_for(lambda: " after_s=" in read(log))
             subprocess.run(["umount", d], check=True)
-            wait_until(lambda: not processes_with(log))
+            wait_for(lambda: not processes_with(log))
             assert "unmounted" in read(log)
         finally:
             node.close()
@@ -93,7 +93,7 @@ def test_systemd_is_notified_when_the_mount_is_ready():
         try:
             assert notices.recv(100) == b"READY=1" and is_mounted(d)
             daemon.signal(signal.SIGHUP)  # Reload, although there are no files to reread.
-            wait_until(lambda: "reload" in read(base + "/log"))
+            wait_for(lambda: "reload" in read(base + "/log"))
             assert is_mounted(d)
         finally:
             daemon.stop()

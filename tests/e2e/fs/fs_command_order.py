@@ -6,10 +6,10 @@ import signal
 import struct
 from pathlib import Path
 
+from cluster import wait_for as wait_until
 from fs_survives import kill
 from fs_survives_locks import Call
 from gate import COMMAND, QUERY
-from mountlib import wait_until
 from races import (CHANGES, EXCL, SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, check_all, handled_signal,
                    outcome, populate, racing, snapshot, syscall)
 

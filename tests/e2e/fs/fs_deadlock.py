@@ -3,10 +3,10 @@ import fcntl
 import os
 import struct
 import threading
+from cluster import wait_for
 from concurrent.futures import ThreadPoolExecutor
 
 from fs_survives import kill
-from mountlib import wait_until
 from races import attempt, handled_signal, racing, syscall
 
 OPTIONS = None
@@ -27,7 +27,7 @@ def interrupt_granted_upgrade(race, thread, fd):
     race.gate.close()
     whole_file = struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
     upgrade = thread.submit(attempt, syscall, "fcntl", fd, fcntl.F_SETLKW, whole_file)
-    wait_until(lambda: race.gate.withheld)
+    wait_for(lambda: race.gate.withheld)
     with handled_signal() as interrupt:
         interrupt(caller)
         assert upgrade.result(60) == "EINTR"

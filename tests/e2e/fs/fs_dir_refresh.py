@@ -2,8 +2,9 @@
 import os
 import time
 
+from cluster import wait_for
 from gate import gated
-from mountlib import fails, in_child, wait_until
+from mountlib import fails, in_child
 
 OPTIONS = None
 PERIOD_S = 0.2
@@ -34,8 +35,8 @@ def test_busy_root_is_refreshed_until_idle():
             time.sleep(1.2 * PERIOD_S)
             return queries_during(gate, lambda: use(m)) == ["absent"]
 
-        wait_until(is_refreshed)
-        wait_until(lambda: not queries_during(gate, lambda: time.sleep(2 * PERIOD_S)))
+        wait_for(is_refreshed)
+        wait_for(lambda: not queries_during(gate, lambda: time.sleep(2 * PERIOD_S)))
 
 
 def test_no_refresh_without_a_cache_or_after_a_short_use():

@@ -2,12 +2,12 @@
 import fcntl
 import os
 
+from cluster import wait_for
 from fs_fence_scope import lose
 from fs_lock_by_path import OldLevelGate
 from fs_survives import kill
 from fs_survives_locks import Call
 from gate import QUERY
-from mountlib import wait_until
 from races import RequestGate, attempt, outcome, racing
 
 OPTIONS = None
@@ -65,12 +65,12 @@ def write_while_a_lease_ends(has_lost_lease):
         if has_lost_lease:
             lease = a.open("data", os.O_CREAT | os.O_EXCL | os.O_RDWR)
             race.break_lock(a, "data")
-            wait_until(lambda: attempt(os.fsync, lease) == "ESTALE")
+            wait_for(lambda: attempt(os.fsync, lease) == "ESTALE")
         fd = a.open("data", os.O_CREAT | os.O_RDWR)
         b.create("data")
         race.gate.hold(QUERY)
         write = Call(os.write, fd, b"text")
-        wait_until(race.gate.held_requests)
+        wait_for(race.gate.held_requests)
         b.unlink("data")
         race.gate.deliver()
         assert outcome(write) == "EPERM"
@@ -136,10 +136,10 @@ def link_while_a_lease_expires(race, client, n_queries):
     race.gate.hold(QUERY)
     link = Call(a.link, "data", "second")
     for _ in range(n_queries):
-        wait_until(lambda: race.gate.held_requests() or not link.is_alive())
+        wait_for(lambda: race.gate.held_requests() or not link.is_alive())
         race.gate.deliver(QUERY)
     assert client.command("renew", [name], f8=token, f13=100)["code"] == "ok"
-    wait_until(lambda: not client.tokens(name))
+    wait_for(lambda: not client.tokens(name))
     race.gate.deliver()
     return outcome(link)
 
@@ -159,7 +159,7 @@ def test_holder_unlinks_a_name_that_got_a_file_during_a_failed_rename():
         client.open_session()
         assert client.command("remove", [a.lock_name("data")])["code"] == "ok"
         a.unlink("data")
-        wait_until(lambda: len(client.tokens(a.lock_name("data"))) == 1)
+        wait_for(lambda: len(client.tokens(a.lock_name("data"))) == 1)
 
 
 def test_rename_leaves_a_lock_at_its_name_after_the_removal_of_a_linked_file():
@@ -249,7 +249,7 @@ def test_read_of_a_holder_follows_a_concurrent_rename_of_its_lock():
         rename = race.gate.start_applied(os.rename, a.path("data"), a.path("moved"))
         race.gate.hold(QUERY)
         read = Call(os.pread, fd, 100, 0)
-        wait_until(race.gate.held_requests)
+        wait_for(race.gate.held_requests)
         race.gate.open()  # The response of the rename arrives while the query is still held.
         race.gate.resume()
         assert outcome(rename) == "ok"

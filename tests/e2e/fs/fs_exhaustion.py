@@ -10,9 +10,10 @@ import signal
 import subprocess
 import tempfile
 
+from cluster import wait_for as wait_until
 from fs_survives import kill
 from mountlib import (BUILD, NOBODY, Helper, Mount, Node, check_kept, daemon_pid, fails, in_child, is_running,
-                      need_status_of_reaped_processes, read_files, say, show, take, wait_until)
+                      need_status_of_reaped_processes, read_files, say, show, take)
 
 # seconds: 20
 OPTIONS = None

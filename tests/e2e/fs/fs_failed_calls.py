@@ -6,9 +6,10 @@ import struct
 import threading
 import time
 
+from cluster import wait_for
 from fs_survives_locks import Call, waits
 from gate import COMMAND, QUERY
-from mountlib import fails, wait_until
+from mountlib import fails
 from races import (CHANGES, WINDOW_S, attempt, check_all, create_exclusively, handled_signal, outcome, populate, racing,
                    run_concurrently, snapshot, syscall)
 from two_hosts import try_lock
@@ -94,13 +95,13 @@ def test_interrupted_wait_keeps_the_grant_of_another_thread():
         fcntl.lockf(held, fcntl.LOCK_EX)
         first = race.queue(wait_fcntl, fd)
         second = Call(wait_fcntl, fd)
-        wait_until(lambda: waits(second))
+        wait_for(lambda: waits(second))
         race.settle()
         race.gate.hold(COMMAND)
         interrupt(first)
         # The mount delays the cancellation in case the call is restarted, and it need not send one at all.
         end = time.monotonic() + 8 * WINDOW_S
-        wait_until(lambda: race.gate.held_requests() or time.monotonic() > end)
+        wait_for(lambda: race.gate.held_requests() or time.monotonic() > end)
         fcntl.lockf(held, fcntl.LOCK_UN)
         second.join(WINDOW_S)
         race.gate.deliver()
@@ -129,7 +130,7 @@ def repeat_after_signal(race, call, meanwhile):
         interrupt(thread)
         returned.wait(WINDOW_S)
         race.gate.release()
-        wait_until(returned.is_set)
+        wait_for(returned.is_set)
     meanwhile()
     proceed.set()
     return outcome(thread)
@@ -174,10 +175,10 @@ def test_unlink_removes_one_file_when_a_symlink_in_its_path_is_switched():
         current = os.path.join(a.mount.base, "blue")
         race.gate.hold(QUERY)
         thread = Call(os.unlink, current + "/lock")
-        wait_until(race.gate.held_requests)
+        wait_for(race.gate.held_requests)
         os.rename(os.path.join(a.mount.base, "green"), current)
         race.gate.deliver(COMMAND)
-        wait_until(lambda: race.gate.held_requests() or not thread.is_alive())
+        wait_for(lambda: race.gate.held_requests() or not thread.is_alive())
         thread.join(WINDOW_S)
         race.gate.deliver()
         thread.returned()

@@ -6,10 +6,11 @@ import signal
 import subprocess
 from pathlib import Path
 
+from cluster import wait_for
 from fs_survives import kill
 from fs_survives_locks import Call
 from gate import COMMAND
-from mountlib import daemon_pid, is_blocked, wait_until
+from mountlib import daemon_pid, is_blocked
 from races import EXCL, SHORT_SESSION, attempt, check_all, outcome, racing
 
 # seconds: 20
@@ -56,7 +57,7 @@ def hosts_with_files(race):
 def lose(race, host, name):
     """Break a lock, and wait until its mount knows, without a call on the mount."""
     race.break_lock(host, name)
-    wait_until(lambda: f'lost" path="{host.lock_name(name)}"' in Path(race.mounts[0].daemon.log).read_text("utf-8"))
+    wait_for(lambda: f'lost" path="{host.lock_name(name)}"' in Path(race.mounts[0].daemon.log).read_text("utf-8"))
 
 
 def check_refused(shell, other_host):
@@ -185,7 +186,7 @@ def test_cluster_refuses_a_descendants_change_that_arrives_after_a_break():
         with Shell(a, IDIOMS[0]) as shell:
             race.gate.hold(COMMAND)
             shell.send(change)
-            wait_until(race.gate.held_requests)
+            wait_for(race.gate.held_requests)
             race.break_lock(b, "data")
             race.gate.deliver()
             assert not shell.succeeded() and b.read("data") == b"start"
@@ -205,7 +206,7 @@ def test_cluster_refuses_a_daemons_change_after_its_inherited_lock_is_broken():
 def check_write_in_flight_at_a_break_fails(race, shell, other_host):
     race.gate.hold(COMMAND)
     shell.send("echo stale >> data")
-    wait_until(race.gate.held_requests)
+    wait_for(race.gate.held_requests)
     race.break_lock(other_host, "lock")
     race.gate.deliver()
     assert not shell.succeeded() and other_host.read("data") == b"start"
@@ -287,9 +288,9 @@ def test_change_that_waits_in_the_kernel_during_a_loss_fails():
             fd, directory = a.flock("lock"), a.open("", os.O_RDONLY)
             race.gate.hold(COMMAND)
             other.send(": > unrelated")
-            wait_until(race.gate.held_requests)
+            wait_for(race.gate.held_requests)
             rename = Call(lambda: os.rename("new", "data", src_dir_fd=directory, dst_dir_fd=directory))
-            wait_until(lambda: ") D " in Path(f"/proc/self/task/{rename.native_id}/stat").read_text("utf-8"))
+            wait_for(lambda: ") D " in Path(f"/proc/self/task/{rename.native_id}/stat").read_text("utf-8"))
             lose(race, a, "lock")
             assert attempt(os.fsync, fd) == "ESTALE"
             a.close(fd)
@@ -307,9 +308,9 @@ def test_change_that_a_stopped_daemon_has_not_read_fails_after_a_loss():
         for pid in pids:
             os.kill(pid, signal.SIGSTOP)
         try:
-            wait_until(lambda: all(") T " in Path(f"/proc/{pid}/stat").read_text("utf-8") for pid in pids))
+            wait_for(lambda: all(") T " in Path(f"/proc/{pid}/stat").read_text("utf-8") for pid in pids))
             write = Call(os.write, fd, b"stale")
-            wait_until(lambda: is_blocked(os.getpid()))
+            wait_for(lambda: is_blocked(os.getpid()))
             fcntl.flock(b.open("lock"), fcntl.LOCK_EX)
         finally:
             for pid in reversed(pids):
@@ -342,7 +343,7 @@ def test_former_lease_holder_can_write_the_name_but_not_renew():
         with Shell(a) as shell:
             assert not shell.run("echo renew > job") and not shell.run("touch job") and not b.names()
             assert shell.run(change)
-        wait_until(b.names)
+        wait_for(b.names)
 
     with racing("ttl=10m") as race:
         check_all(check, [("echo text | cat > job",), (": > job",), ("(flock 9; echo text >&9) 9>>job",),

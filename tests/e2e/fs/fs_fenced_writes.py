@@ -3,7 +3,7 @@ import fcntl
 import itertools
 import os
 
-from mountlib import wait_until
+from cluster import wait_for
 from races import EXCL, SHORT_SESSION, SHORT_TTL_MS, attempt, check_all, outcome, racing
 
 # seconds: 20
@@ -123,7 +123,7 @@ def test_change_under_an_expired_lease_fails():
         for fd in fds.values():
             os.setxattr(fd, "user.holdfast.ttl_ms", b"%d" % SHORT_TTL_MS)
         threads = {change: race.gate.start_held(change, fd) for change, fd in fds.items()}
-        wait_until(lambda: not any(b.names() for _, b in hosts.values()))
+        wait_for(lambda: not any(b.names() for _, b in hosts.values()))
         expected = {change: take_over(b) for change, (_, b) in hosts.items()}
         race.gate.deliver()
         check_all(lambda change: check_rejected(race, threads[change], hosts[change][1], expected[change]),

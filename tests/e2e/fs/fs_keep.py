@@ -7,8 +7,8 @@ import subprocess
 import sys
 import time
 
-from mountlib import (Helper, Mount, acquire, check_kept, need_status_of_reaped_processes, say, take, wait_expired,
-                      wait_until)
+from cluster import wait_for as wait_until
+from mountlib import Helper, Mount, acquire, check_kept, need_status_of_reaped_processes, say, take, wait_expired
 
 # seconds: 26
 OPTIONS = "keep,ttl=10m"

@@ -1,9 +1,10 @@
 """The kernel retries a path walk once after ESTALE, and fstat(2) never.  No race makes a program see that ESTALE."""
 import os
 
+from cluster import wait_for
 from fs_atomic_calls import before_each_command
 from gate import COMMAND, QUERY
-from mountlib import fails, wait_until
+from mountlib import fails
 from races import EXCL, LIBC, check_all, outcome, racing
 
 OPTIONS = None
@@ -63,7 +64,7 @@ def test_fstat_of_a_broken_lease_succeeds_after_a_lookup_of_its_name():
 def test_create_fails_with_eagain_only_if_a_symlink_takes_the_name_twice():
     def step(kind):
         race.gate.deliver(kind)
-        wait_until(race.gate.held_requests)
+        wait_for(race.gate.held_requests)
 
     with racing("files,dircache=0") as race:
         a, b = race.hosts()

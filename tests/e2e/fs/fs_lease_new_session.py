@@ -1,9 +1,9 @@
 """A lease keeps its deadline when the mount replaces an expired session."""
 import time
 
+from cluster import wait_for
 from fs_timeouts import is_lost
 from gate import SESSION_OPS, gated
-from mountlib import wait_until
 from wire import OP
 
 # seconds: 8
@@ -18,9 +18,9 @@ def test_slow_opening_of_a_session_does_not_shorten_a_lease():
         began = time.monotonic()
         with open(m.path("job"), "xb") as f:
             gate.pause_commands(SESSION_OPS)
-            wait_until(lambda: OP["session-open"] in gate.seen_ops)
+            wait_for(lambda: OP["session-open"] in gate.seen_ops)
             time.sleep(0.4)
             gate.pause_commands({OP["renew"]})  # The response to a renewal would correct the estimate.
-            wait_until(lambda: is_lost(f.fileno()))
+            wait_for(lambda: is_lost(f.fileno()))
             held_s = time.monotonic() - began
         assert held_s >= TTL_S - MARGIN_S, held_s

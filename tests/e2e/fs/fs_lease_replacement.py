@@ -6,10 +6,10 @@ import itertools
 import os
 import signal
 
+from cluster import wait_for
 from fs_command_order import break_lease_during_flock
 from fs_lock_by_path import OldLevelGate
 from fs_survives import kill
-from mountlib import wait_until
 from races import EXCL, SHORT_TTL_MS, RequestGate, attempt, check_all, outcome, racing, syscall
 
 # seconds: 18
@@ -57,8 +57,8 @@ def test_creator_learns_of_a_break_during_flock_below_level_7():
             a, b = race.hosts()
             results = break_lease_during_flock(race, a, name, a.open(name, EXCL))
             assert results == ("ESTALE",) * 3, results
-            wait_until(lambda: signals)
-            wait_until(lambda: attempt(b.open, name, EXCL) == "ok")
+            wait_for(lambda: signals)
+            wait_for(lambda: attempt(b.open, name, EXCL) == "ok")
 
     check_all(check, LEASES)
 
@@ -74,7 +74,7 @@ def test_creator_does_not_share_the_name_with_its_successor_below_level_7():
             b.open(name, EXCL)
             race.gate.deliver()
             assert outcome(thread) in ("ESTALE", "EAGAIN"), outcome(thread)
-            wait_until(lambda: signals)
+            wait_for(lambda: signals)
             assert attempt(os.fsync, fd) == "ESTALE"
 
     check_all(check, LEASES)
@@ -87,7 +87,7 @@ def take_over(race, host, name, loses_event):
         client.open_session()
         (token,) = client.tokens(host.lock_name(name))
         assert client.release(host.lock_name(name), token)["code"] == "ok"
-    wait_until(lambda: race.gate.paused_events)
+    wait_for(lambda: race.gate.paused_events)
     if loses_event:
         race.gate.paused_events.clear()
     race.gate.resume()
@@ -109,7 +109,7 @@ def test_refused_call_does_not_revive_a_lease_that_another_client_has_released()
             take_over(race, b, "job", loses_event)
             race.gate.deliver()
             assert outcome(thread) != "ok"
-            wait_until(lambda: signals)
+            wait_for(lambda: signals)
             assert attempt(os.fsync, fd) == "ESTALE"
 
     check_all(check, itertools.product((chmod, rename), (False, True)))
@@ -126,7 +126,7 @@ def test_creator_does_not_wait_behind_its_successor():
             if fault == "crash":
                 kill(race.mounts[0])
             race.gate.deliver()
-            wait_until(lambda: signals)
+            wait_for(lambda: signals)
             assert (outcome(thread), attempt(os.fsync, fd), attempt(os.fsync, successor)) == ("ESTALE", "ESTALE", "ok")
 
     check_all(check, itertools.product((NoPreconditionGate, RequestGate), LEASES, (None, "lost event", "crash")))
@@ -142,7 +142,7 @@ def test_holder_that_waits_through_another_descriptor_learns_of_the_loss_and_get
             thread = race.gate.start_held(fcntl.flock, fd, fcntl.LOCK_EX)
             take_over(race, b, name, loses_event)
             race.gate.deliver()
-            wait_until(lambda: signals)
+            wait_for(lambda: signals)
             assert thread.is_alive(), thread.error
             race.gate.release()
             b.unlink(name)
@@ -158,12 +158,12 @@ def test_late_query_response_does_not_extend_a_lease_during_its_replacement():
         fd = a.open("job", EXCL)
         race.gate.pause_replies()
         kill(race.mounts[0])  # The next daemon queries the lease.
-        wait_until(lambda: any(a.lock_name("job").encode() in frame for _, frame in race.gate.paused_replies))
+        wait_for(lambda: any(a.lock_name("job").encode() in frame for _, frame in race.gate.paused_replies))
         os.write(fd, f"renew {SHORT_TTL_MS}ms".encode())
         race.gate.start_held(fcntl.flock, fd, fcntl.LOCK_EX)
         race.gate.resume()
         race.gate.pause_events()
-        wait_until(lambda: attempt(b.open, "job", EXCL) == "ok")
+        wait_for(lambda: attempt(b.open, "job", EXCL) == "ok")
         assert attempt(os.fsync, fd) == "ESTALE"
 
 
@@ -178,7 +178,7 @@ def test_unconfirmed_renewal_shortens_a_lease_during_its_replacement():
         race.gate.hold()
         race.gate.pause_events()
         race.gate.start_applied(os.write, earlier, f"renew {SHORT_TTL_MS}ms {token}".encode())
-        wait_until(lambda: attempt(b.open, "job", EXCL) == "ok")
+        wait_for(lambda: attempt(b.open, "job", EXCL) == "ok")
         assert attempt(os.fsync, fd) == "ESTALE"
 
 

@@ -3,11 +3,12 @@ import fcntl
 import os
 import subprocess
 
+from cluster import wait_for
 from fs_splice import by_read, by_sendfile
 from fs_survives import kill
 from fs_survives_locks import Call
 from gate import QUERY
-from mountlib import acquire, fails, say, show, wait_until
+from mountlib import acquire, fails, say, show
 from races import attempt, check_all, racing
 
 # seconds: 5
@@ -155,7 +156,7 @@ def test_release_at_any_step_of_a_read_gives_a_report_or_an_error(_):
             race.gate.hold(QUERY)
             call = Call(fetch, race.mounts[0].path(prefix, a.lock_name("job")), method)
             for step in range(n_delivered + 1):
-                wait_until(lambda: race.gate.held_requests() or not call.is_alive())
+                wait_for(lambda: race.gate.held_requests() or not call.is_alive())
                 if step < n_delivered:
                     race.gate.deliver(QUERY)
             b.unlink("job")

@@ -3,9 +3,9 @@ import fcntl
 import os
 import struct
 
+from cluster import wait_for
 from fs_survives_locks import Call
 from gate import QUERY
-from mountlib import wait_until
 from races import RequestGate, outcome, racing
 from wire import decode, field, one
 
@@ -57,7 +57,7 @@ def test_grant_that_is_broken_during_the_check_is_not_reported():
         fd = a.open("data")
         race.gate.hold(QUERY)
         lock = Call(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        wait_until(race.gate.held_requests)
+        wait_for(race.gate.held_requests)
         race.gate.pause_events()
         race.break_lock(b, "data")
         b.flock("data")

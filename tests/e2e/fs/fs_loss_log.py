@@ -7,8 +7,9 @@ import shlex
 import signal
 import subprocess
 
+from cluster import wait_for
 from fs_timeouts import Stopped
-from mountlib import Mount, acquire, daemon_pid, expire_soon, program, show, wait_until
+from mountlib import Mount, acquire, daemon_pid, expire_soon, program, show
 
 # seconds: 20
 OPTIONS = None
@@ -39,7 +40,7 @@ def losses(m):
 
 
 def check_logged(m, tokens, **fields):
-    wait_until(lambda: len(losses(m)) >= len(tokens))
+    wait_for(lambda: len(losses(m)) >= len(tokens))
     expected = [dict(fields, path=name, token=tokens[name], pid=str(os.getpid())) for name in sorted(tokens)]
     assert sorted(losses(m), key=lambda loss: loss["path"]) == expected, losses(m)
 
@@ -118,7 +119,7 @@ def test_the_holders_own_release_is_not_a_loss():
     with Stopped("autorenew") as s:
         with held(s.mount):
             os.unlink(s.mount.path("lease"))
-        wait_until(lambda: not os.listdir(s.mount.dir))
+        wait_for(lambda: not os.listdir(s.mount.dir))
         s.mount.daemon.stop()
         assert losses(s.mount) == []
 

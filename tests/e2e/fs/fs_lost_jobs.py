@@ -10,8 +10,9 @@ import tempfile
 import time
 from pathlib import Path
 
+from cluster import wait_for
 from fs_survives import kill
-from mountlib import daemon_pid, is_running, wait_until
+from mountlib import daemon_pid, is_running
 from races import SHORT_SESSION, WINDOW_S, check_all, racing
 
 # seconds: 30
@@ -72,9 +73,9 @@ class Script(contextlib.ExitStack):
 
     def wait_for(self, name):
         path = self.directory / f"{name}.pid"
-        wait_until(path.exists)
+        wait_for(path.exists)
         pid = self.pids[name] = int(path.read_text())
-        wait_until(lambda: Path(f"/proc/{pid}/comm").read_text() == "sleep\n" and state(pid) == "S")
+        wait_for(lambda: Path(f"/proc/{pid}/comm").read_text() == "sleep\n" and state(pid) == "S")
 
     def stop(self):
         for pid in -self.parent.pid, *self.pids.values():
@@ -83,7 +84,7 @@ class Script(contextlib.ExitStack):
         self.parent.wait()
 
     def check_job_ended(self):
-        wait_until(lambda: not any(is_running(pid) for name, pid in self.pids.items() if name.startswith("job")))
+        wait_for(lambda: not any(is_running(pid) for name, pid in self.pids.items() if name.startswith("job")))
         time.sleep(WINDOW_S)
         assert self.parent.poll() is None, "the parent was signaled"
         assert "other" not in self.pids or is_running(self.pids["other"]), "a bystander was signaled"
@@ -134,9 +135,9 @@ def test_signal_for_a_second_lease_does_not_pass_to_the_parent():
             before = daemon_pid(m)
             if restart:
                 os.kill(before if restart == signal.SIGKILL else m.daemon.pid, restart)
-                wait_until(lambda: not is_running(before))
+                wait_for(lambda: not is_running(before))
             race.break_lock(script.host, "job.2")
-            wait_until(lambda: script.host.lock_name("job.2") in Path(m.base, "mount.log").read_text())
+            wait_for(lambda: script.host.lock_name("job.2") in Path(m.base, "mount.log").read_text())
             script.check_job_ended()
 
     with racing("lost=TERM") as race:
@@ -155,9 +156,9 @@ def test_process_that_starts_during_the_grace_period_is_killed_at_its_end():
 def test_freeze_stops_and_continues_the_whole_job():
     with racing(f"lost=freeze,{SHORT_SESSION}", "") as race, Script(race, *SHAPES["shell"]) as script:
         race.gate.partition()
-        wait_until(lambda: [state(pid) for pid in script.pids.values()] == ["T", "T", "S"])
+        wait_for(lambda: [state(pid) for pid in script.pids.values()] == ["T", "T", "S"])
         race.gate.reconnect()
-        wait_until(lambda: [state(pid) for pid in script.pids.values()] == ["S", "S", "S"])
+        wait_for(lambda: [state(pid) for pid in script.pids.values()] == ["S", "S", "S"])
 
 
 def test_loss_reads_nothing_about_unrelated_threads():

@@ -2,9 +2,10 @@
 import itertools
 import os
 
+from cluster import wait_for
 from fs_survives_locks import Call
 from gate import COMMAND, QUERY
-from mountlib import Mount, wait_until
+from mountlib import Mount
 from races import CHANGES, GATED_HOST, attempt, check_all, outcome, populate, racing, snapshot
 from two_hosts import Host
 
@@ -27,7 +28,7 @@ def hold_query(gate, n_delivered, *call):
     gate.hold(COMMAND, QUERY)
     thread = Call(*call)
     for step in range(n_delivered + 1):
-        wait_until(lambda: gate.held_requests() or not thread.is_alive())
+        wait_for(lambda: gate.held_requests() or not thread.is_alive())
         # A query is identified by its connection, and a command by its session.
         if not any(source in gate.links for source, _ in gate.held_requests()):
             gate.release()
@@ -40,7 +41,7 @@ def hold_query(gate, n_delivered, *call):
 
 def lose(race, host, fd):
     race.break_lock(host, "job")
-    wait_until(lambda: attempt(os.fsync, fd) == "ESTALE")
+    wait_for(lambda: attempt(os.fsync, fd) == "ESTALE")
 
 
 def check_each_step(options, names):

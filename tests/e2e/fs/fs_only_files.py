@@ -5,7 +5,8 @@ import os
 import subprocess
 import tempfile
 
-from mountlib import NOBODY, Mount, Node, acquire, fails, in_child, wait_until
+from cluster import wait_for
+from mountlib import NOBODY, Mount, Node, acquire, fails, in_child
 
 OPTIONS = "files"
 
@@ -71,7 +72,7 @@ def wait_evicted(path):
     """Look up a lock file, and wait until the mount has evicted its name from the kernel's cache."""
     fd = os.open(path, os.O_PATH)
     try:
-        wait_until(lambda: os.readlink(f"/proc/self/fd/{fd}").endswith(" (deleted)"))
+        wait_for(lambda: os.readlink(f"/proc/self/fd/{fd}").endswith(" (deleted)"))
     finally:
         os.close(fd)
 

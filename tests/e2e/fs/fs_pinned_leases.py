@@ -7,9 +7,10 @@ import subprocess
 import time
 from pathlib import Path
 
+from cluster import wait_for
 from fs_survives import kill
 from fs_survives_locks import Call, waits
-from mountlib import RENEWED_TTL_S, Helper, expire_soon, in_child, say, show, wait_renewed, wait_until
+from mountlib import RENEWED_TTL_S, Helper, expire_soon, in_child, say, show, wait_renewed
 from races import EXCL, SHORT_TTL_MS, attempt, check_all, outcome, racing
 
 # seconds: 25
@@ -94,7 +95,7 @@ def test_locks_of_two_owners_exclude_each_other():
             fcntl.flock(fd, SHARE)
         assert attempt(fcntl.flock, second, TRY) == "EAGAIN"
         waiter = Call(fcntl.flock, second, fcntl.LOCK_EX)
-        wait_until(lambda: waits(waiter))
+        wait_for(lambda: waits(waiter))
         kill(race.mounts[0])
         assert attempt(fcntl.flock, a.open("job"), TRY) == "EAGAIN" and waiter.is_alive()
         a.close(first)
@@ -129,7 +130,7 @@ def test_locked_lease_expires_only_after_the_unlock():
         wait_renewed(b.path("job"), str(b.token("job")), past_ttl=True)
         fcntl.flock(fd, fcntl.LOCK_UN)
         time.sleep(RENEWED_TTL_S / 2)
-        wait_until(lambda: not b.names())
+        wait_for(lambda: not b.names())
 
 
 def test_kept_lease_outlives_its_holder_while_a_child_has_it_locked():
@@ -141,7 +142,7 @@ def test_kept_lease_outlives_its_holder_while_a_child_has_it_locked():
             kill(race.mounts[1])
             b.write("barrier", b"-")
             assert "job" in b.names()
-        wait_until(lambda: "job" not in b.names())
+        wait_for(lambda: "job" not in b.names())
 
 
 def test_lock_is_lost_with_its_lease():
@@ -151,7 +152,7 @@ def test_lock_is_lost_with_its_lease():
         fd = a.open("job")
         HABITS[habit](fd)
         race.break_lock(a, "job")
-        wait_until(lambda: attempt(os.fsync, fd) == "ESTALE")
+        wait_for(lambda: attempt(os.fsync, fd) == "ESTALE")
         assert [attempt(os.write, fd, text) for text in (b"renew", b"text")] == ["ESTALE"] * 2
         HABITS[habit](a.open("job", os.O_CREAT | os.O_RDWR))
         assert attempt(b.flock, "job") == "EAGAIN"
@@ -166,7 +167,7 @@ def test_waiting_owner_locks_the_name_after_the_release():
         fd = pinned(a)
         fcntl.flock(fd, TRY)
         waiter = Call(fcntl.flock, a.open("job"), fcntl.LOCK_EX)
-        wait_until(lambda: waits(waiter))
+        wait_for(lambda: waits(waiter))
         os.write(fd, b"release")
         assert outcome(waiter) == "ok"
         fcntl.flock(fd, fcntl.LOCK_UN)
@@ -245,7 +246,7 @@ def test_lock_is_lost_if_the_first_command_times_out():
         assert outcome(race.gate.start_applied(os.write, fd, b"renew")) == "ETIMEDOUT"
         assert attempt(os.fsync, fd) == "ESTALE"
         race.gate.release()
-        wait_until(lambda: not b.names())
+        wait_for(lambda: not b.names())
 
 
 def test_first_command_stops_waiting_before_its_lease_can_expire():
@@ -280,10 +281,10 @@ def test_renewal_under_flock_fails_after_an_expiry_or_a_release():
         fd = pinned(a)
         end(fd)
         a.close(fd)
-        wait_until(lambda: not b.names())
+        wait_for(lambda: not b.names())
         kill(race.mounts[0])
         assert renew_under_flock(a) == "ESTALE"
-        wait_until(lambda: not b.names())
+        wait_for(lambda: not b.names())
 
     with racing() as race:
         check_all(check, [(expire_soon,), (lambda fd: os.write(fd, b"release"),)])

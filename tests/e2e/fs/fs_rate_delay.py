@@ -7,9 +7,10 @@ import subprocess
 import sys
 import time
 
+from cluster import wait_for
 from fs_survives import kill
 from fs_survives_locks import Call, open_lock, waits
-from mountlib import NOBODY, Mount, in_child, is_blocked, show, wait_until
+from mountlib import NOBODY, Mount, in_child, is_blocked, show
 
 # seconds: 8
 OPTIONS = None
@@ -24,7 +25,7 @@ def limited(m):
 def start_delayed(m, fd):
     before = limited(m)
     call = Call(fcntl.flock, fd, fcntl.LOCK_EX)
-    wait_until(lambda: limited(m) > before)
+    wait_for(lambda: limited(m) > before)
     return call
 
 
@@ -46,7 +47,7 @@ def interrupt_until(call, condition):
         time.sleep(0.1)
         return condition()
 
-    wait_until(step)
+    wait_for(step)
 
 
 def test_calls_are_delayed():
@@ -79,7 +80,7 @@ def test_delay_affects_neither_unlocks_nor_other_users():
         fcntl.flock(fd, fcntl.LOCK_EX)
         with subprocess.Popen(["flock", m.path("delayed"), "true"]) as delayed:
             try:
-                wait_until(lambda: limited(m) == 1)
+                wait_for(lambda: limited(m) == 1)
                 fcntl.flock(fd, fcntl.LOCK_UN)
                 in_child(lambda: fcntl.flock(open_lock(m, "other"), fcntl.LOCK_EX), uid=NOBODY)
                 assert is_blocked(delayed.pid)
@@ -95,7 +96,7 @@ def test_unmount_fails_delayed_calls():
         subprocess.run(["flock", m.path("job"), "true"], check=True)
         code = "import fcntl, sys; fcntl.flock(open(sys.argv[1], 'a'), fcntl.LOCK_EX)"
         with subprocess.Popen([sys.executable, "-c", code, m.path("job")], stderr=subprocess.DEVNULL) as delayed:
-            wait_until(lambda: limited(m) == 1)
+            wait_for(lambda: limited(m) == 1)
             assert is_blocked(delayed.pid)
             m.daemon.stop()
             assert delayed.wait(60) == 1
@@ -112,7 +113,7 @@ def test_signals_do_not_starve_a_delayed_call():
                 fcntl.flock(fd, fcntl.LOCK_EX)
 
         competitors = [Call(compete, fd) for fd in fds[1:]]
-        wait_until(lambda: limited(m) >= 20)
+        wait_for(lambda: limited(m) >= 20)
         call = Call(fcntl.flock, fds[0], fcntl.LOCK_EX)
         interrupt_until(call, lambda: not call.is_alive())
         for thread in (call, *competitors):
@@ -146,7 +147,7 @@ def test_restart_keeps_waiters_and_delayed_calls():
         fds = [open_lock(m, name) for name in ("job", "second", "third")]
         waiter, second, third = [start_delayed(m, fd) for fd in fds]
         kill(m)
-        wait_until(lambda: show(m.path("job"))["waiters"] == "1")
+        wait_for(lambda: show(m.path("job"))["waiters"] == "1")
         assert waits(second) and waits(third)
         kill(m)  # The waiter has passed the limit, so it needs no further token.
         second.returned()

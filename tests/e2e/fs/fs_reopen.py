@@ -2,8 +2,9 @@
 import fcntl
 import os
 
+from cluster import wait_for
 from gate import gated
-from mountlib import fails, wait_until
+from mountlib import fails
 
 OPTIONS = None
 
@@ -16,7 +17,7 @@ def lock(path):
 
 def use(m, other, name):
     os.close(lock(m.path(name)))
-    wait_until(lambda: not os.path.exists(other.path(name)))
+    wait_for(lambda: not os.path.exists(other.path(name)))
 
 
 def test_reopening_a_free_name_sends_one_query():
@@ -55,7 +56,7 @@ def test_unlock_does_not_keep_a_truncating_open_from_storing_its_file():
         with open(m.path("job"), "ab") as first, open(m.path("job"), "wb") as second:
             fcntl.lockf(first, fcntl.LOCK_EX)
             fcntl.lockf(second, fcntl.LOCK_UN)
-        wait_until(lambda: os.listdir(other.path()) == ["job"])
+        wait_for(lambda: os.listdir(other.path()) == ["job"])
 
 
 def test_open_name_keeps_its_path():

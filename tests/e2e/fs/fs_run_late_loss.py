@@ -2,7 +2,8 @@
 import itertools
 import subprocess
 
-from mountlib import is_running, program, wait_until
+from cluster import wait_for
+from mountlib import is_running, program
 from races import GATED_HOST, check_all, racing
 
 # seconds: 10
@@ -22,7 +23,7 @@ def start(race, name, *options):
 
 def end_command(run, pid):
     run.stdin.close()
-    wait_until(lambda: not is_running(pid))
+    wait_for(lambda: not is_running(pid))
 
 
 def test_status_is_79_if_and_only_if_the_lock_was_broken_during_a_partition():

@@ -3,8 +3,8 @@ import fcntl
 import itertools
 import os
 
+from cluster import wait_for as wait_until
 from fs_survives import kill
-from mountlib import wait_until
 from races import EXCL, attempt, check_all, racing
 
 # seconds: 2

@@ -4,9 +4,10 @@ import os
 import signal
 import subprocess
 
+from cluster import wait_for
 from fs_control import control
 from fs_survives import daemon, mounted
-from mountlib import Daemon, acquire, fails, is_mounted, program, show, take, wait_until
+from mountlib import Daemon, acquire, fails, is_mounted, program, show, take
 
 OPTIONS = None
 
@@ -19,11 +20,11 @@ def test_locks_and_open_files_survive_a_takeover():
         with lease, mine, other:
             fcntl.flock(mine, fcntl.LOCK_EX)
             waiter = subprocess.Popen(["flock", m.path("locked"), "echo", "mine"], stdout=subprocess.PIPE)
-            wait_until(lambda: int(show(control(m, "status"))["waiters"]) == 1)
+            wait_for(lambda: int(show(control(m, "status"))["waiters"]) == 1)
             for i in range(2):
                 old, log = m.daemon, "%s/next.%d.log" % (m.base, i)
                 m.daemon = Daemon(m.argv(), log)
-                wait_until(lambda o=old: int(show(control(m, "status"))["pid"]) != o.pid)
+                wait_for(lambda o=old: int(show(control(m, "status"))["pid"]) != o.pid)
                 assert int(show(control(m, "status"))["pid"]) == m.daemon.pid
                 assert old.process.poll() is None  # If it exited, its service manager would restart it.
                 with fails("EAGAIN"):
@@ -49,7 +50,7 @@ def test_old_mount_resumes_if_its_successor_dies():
         done = subprocess.run(["sh", "-c", 'ulimit -f 0 && exec "$@"', "sh", *m.argv()], check=False, timeout=60,
                               capture_output=True, text=True)
         assert done.returncode == -signal.SIGXFSZ, done
-        wait_until(lambda: daemon(m) not in (None, before))
+        wait_for(lambda: daemon(m) not in (None, before))
         assert m.daemon.process.poll() is None
         os.fsync(mine.fileno())
         take(m.path("x"))

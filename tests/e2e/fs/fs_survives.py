@@ -7,9 +7,10 @@ import signal
 import tempfile
 import time
 
+from cluster import wait_for
 from fs_control import Events, control
 from inotify import DELETE_SELF, Inotify
-from mountlib import Mount, Node, acquire, expire_soon, fails, is_running, say, take, wait_until
+from mountlib import Mount, Node, acquire, expire_soon, fails, is_running, say, take
 from mountlib import daemon_pid as daemon
 
 OPTIONS = None
@@ -31,9 +32,9 @@ def mounted(options=""):
 def kill(m, by=signal.SIGKILL):
     """Kill the mount's daemon."""
     pids = []
-    wait_until(lambda: pids.append(daemon(m)) or pids[-1] is not None)
+    wait_for(lambda: pids.append(daemon(m)) or pids[-1] is not None)
     os.kill(pids[-1], by)
-    wait_until(lambda: not is_running(pids[-1]))  # Otherwise the next call could signal the same process.
+    wait_for(lambda: not is_running(pids[-1]))  # Otherwise the next call could signal the same process.
 
 
 def test_open_files_survive_a_crash():

@@ -11,9 +11,9 @@ import sys
 import tempfile
 import unittest
 
+from cluster import wait_for
 from fs_control import control
-from mountlib import (NOBODY, Mount, Node, acquire, fails, fuse_for_all, in_child, is_mounted, need, program, show,
-                      take, wait_until)
+from mountlib import NOBODY, Mount, Node, acquire, fails, fuse_for_all, in_child, is_mounted, need, program, show, take
 
 OPTIONS = None
 CLONE_NEWNS = 0x20000
@@ -36,7 +36,7 @@ def state(pid):
 
 def kill(keeper):
     """Send SIGKILL to the mount's daemon."""
-    wait_until(lambda: children(keeper))
+    wait_for(lambda: children(keeper))
     os.kill(children(keeper)[-1], signal.SIGKILL)
 
 
@@ -220,7 +220,7 @@ def test_file_size_limit_disables_only_crash_recovery():
                 take(m.path("x"))
                 assert f" error={errno.EFBIG}\n" in read(m.daemon.log)
                 kill(m.daemon.pid)
-                wait_until(lambda: m.daemon.process.poll() is not None)
+                wait_for(lambda: m.daemon.process.poll() is not None)
                 with fails("ENOTCONN"):
                     os.listdir(m.dir)
         finally:
@@ -247,7 +247,7 @@ def test_recovery_waits_while_fork_fails():
         most = resource.getrlimit(resource.RLIMIT_NPROC)[1]
         limit(keeper, 0, most)
         kill(keeper)
-        wait_until(lambda: f" error={errno.EAGAIN}\n" in read(m.daemon.log))
+        wait_for(lambda: f" error={errno.EAGAIN}\n" in read(m.daemon.log))
         limit(keeper, most, most)
         check_locks_survive(m, keeper, NOBODY)
 

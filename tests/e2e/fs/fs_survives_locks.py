@@ -9,9 +9,10 @@ import tempfile
 import threading
 import time
 
+from cluster import wait_for as wait_until
 from fs_survives import daemon, kill
 from mountlib import (RENEWED_TTL_S, Helper, Mount, Node, acquire, awaits_reply, fails, read_files, say, show,
-                      wait_renewed, wait_until)
+                      wait_renewed)
 from seed import rng
 from wire import Client
 

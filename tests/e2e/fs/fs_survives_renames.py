@@ -9,9 +9,10 @@ import sys
 import tempfile
 import time
 
+from cluster import wait_for
 from fs_survives import kill
 from fs_survives_locks import Call, is_free, lock_in_time, make, open_lock, start_close, waits
-from mountlib import Mount, Node, fails, free_ports, wait_until
+from mountlib import Mount, Node, fails, free_ports
 from proxy import LateAnswers
 
 # seconds: 23
@@ -50,7 +51,7 @@ def mounted(options="", relay=Answers):
         try:
             node.wait_ready()
             with Mount(options, node.address) as m, Mount("host=other", f"127.0.0.1:{behind}") as other:
-                wait_until(lambda: os.path.exists(make(m, "file")))  # Wait until the new cluster supports small files.
+                wait_for(lambda: os.path.exists(make(m, "file")))  # Wait until the new cluster supports small files.
                 os.unlink(m.path("file"))
                 yield m, other, answers
         finally:
@@ -62,7 +63,7 @@ def rename(m, answers, old, new):
     """Start a rename whose response is delayed, and return the call."""
     answers.keep_behind(old, new)
     call = Call(os.rename, m.path(old), m.path(new))
-    wait_until(lambda: answers.held or not call.is_alive())
+    wait_for(lambda: answers.held or not call.is_alive())
     assert answers.held or call.is_alive(), f"the rename was not delayed: {call.error or 'success'}"
     return call
 
@@ -78,7 +79,7 @@ def test_lock_during_a_rename_uses_the_new_name():
                                       (fcntl.lockf, ranges, fcntl.LOCK_UN, 10, 100)),
                            "shared": ((fcntl.flock, shared, fcntl.LOCK_EX),)}.items():
             threads = [rename(m, answers, old, old + "-new")] + [Call(*call) for call in calls]
-            wait_until(lambda t=threads: all(map(waits, t)))
+            wait_for(lambda t=threads: all(map(waits, t)))
             answers.let_go()
             for t in threads:
                 t.returned()
@@ -96,7 +97,7 @@ def check_upgrade_fails(fd, other, answers):
     theirs = open_lock(other, "new")
     fcntl.flock(theirs, fcntl.LOCK_SH)
     upgrade = Call(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    wait_until(lambda: not upgrade.is_alive() or waits(upgrade))
+    wait_for(lambda: not upgrade.is_alive() or waits(upgrade))
     answers.let_go()
     with fails("ESTALE"):
         upgrade.returned()
@@ -154,7 +155,7 @@ def unlock_meanwhile(dies):
         try:
             call = rename(m, answers, "old", "new")
             unlock = Call(fcntl.flock, fd, fcntl.LOCK_UN)
-            wait_until(lambda: waits(unlock))
+            wait_for(lambda: waits(unlock))
             signal.pthread_kill(unlock.ident, signal.SIGUSR1)
             time.sleep(0.1)  # Longer than the grace period of an interrupt.
             if dies:
@@ -249,8 +250,8 @@ def test_late_link_does_not_report_a_lost_lease():
         os.close(os.open(m.path("file"), os.O_CREAT | os.O_EXCL))
         answers.keep_behind("file", "lock")
         call = Call(os.link, m.path("file"), m.path("lock"))
-        wait_until(lambda: answers.held)
-        wait_until(lambda: not os.path.exists(other.path("lock")) or is_free(other, "lock"))
+        wait_for(lambda: answers.held)
+        wait_for(lambda: not os.path.exists(other.path("lock")) or is_free(other, "lock"))
         answers.let_go()
         with fails("ETIMEDOUT"):
             call.returned()

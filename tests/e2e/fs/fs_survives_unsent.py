@@ -6,10 +6,11 @@ import socket
 import stat
 import time
 
+from cluster import wait_for
 from fs_survives import kill
 from fs_survives_locks import Call, waits
 from fs_survives_renames import Answers, mounted
-from mountlib import acquire, wait_until
+from mountlib import acquire
 
 OPTIONS = None
 
@@ -55,10 +56,10 @@ def interrupted(m, node, name, call, *args):
         node.keep_from(name)
     caller = Call(call, *args)
     if name is not None:
-        wait_until(lambda: node.held)
+        wait_for(lambda: node.held)
         node.go_away()
     time.sleep(0.1)  # Let the kernel receive the lookup result and send the operation.
-    wait_until(lambda: waits(caller))
+    wait_for(lambda: waits(caller))
     kill(m)
     os.fsync(m.beside)
     kill(m)

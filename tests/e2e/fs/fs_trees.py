@@ -3,7 +3,8 @@ import fcntl
 import os
 import subprocess
 
-from mountlib import NOBODY, Helper, Mount, acquire, fails, in_child, say, show, take, wait_until
+from cluster import wait_for
+from mountlib import NOBODY, Helper, Mount, acquire, fails, in_child, say, show, take
 
 # seconds: 5
 OPTIONS = "ttl=10m"
@@ -144,10 +145,10 @@ def test_script_passes_the_tree_waiter_despite_locks_of_its_other_processes(m):
         with Helper() as script:
             script.ok(f"cd {d} && {first}")
             script.ok(f"for i in $(seq {n_others}); do (set -C; : >other$i; exec sleep 600) & done")
-            wait_until(lambda: len(os.listdir(d)) == n_others + 1)
+            wait_for(lambda: len(os.listdir(d)) == n_others + 1)
             with subprocess.Popen(["flock", lock, "true"]) as waiter:
                 try:
-                    wait_until(lambda: show(m.path(".holdfast/status"))["waiters"] == "1")
+                    wait_for(lambda: show(m.path(".holdfast/status"))["waiters"] == "1")
                     script.ok("mkdir second.lock")
                 finally:
                     waiter.kill()

@@ -4,9 +4,10 @@ To serve inotify, a thread of the daemon looks up a file 50 ms after its last cl
 import os
 import subprocess
 
+from cluster import wait_for
 from fs_survives_locks import Call, waits
 from fs_timeouts import Stopped
-from mountlib import Mount, daemon_pid, read_files, take, wait_until
+from mountlib import Mount, daemon_pid, read_files, take
 
 # seconds: 2
 OPTIONS = None
@@ -28,9 +29,9 @@ def test_unmount_during_a_lookup_by_the_daemon():
             fd = os.open(bind + "/x", os.O_RDONLY)
             s.stop()
             mkdir = Call(os.mkdir, bind + "/d")
-            wait_until(lambda: waits(mkdir))
+            wait_for(lambda: waits(mkdir))
             os.close(fd)
-            wait_until(lambda: waits_for_inode_lock(daemon_pid(m)))
+            wait_for(lambda: waits_for_inode_lock(daemon_pid(m)))
             # With these options, umount(8) sends no request to the stopped node.
             subprocess.run(["umount", "--no-canonicalize", "--internal-only", m.dir], check=True, timeout=60)
             s.go_on()

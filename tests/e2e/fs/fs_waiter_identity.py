@@ -4,11 +4,12 @@ import itertools
 import os
 import subprocess
 
+from cluster import wait_for
 from fs_kernel_retry import OTHER_USER, USER, as_user
 from fs_survives import kill
 from fs_survives_locks import Call
 from gate import QUERY
-from mountlib import Helper, wait_until
+from mountlib import Helper
 from races import EXCL, WINDOW_S, attempt, check_all, outcome, racing, snapshot
 
 # seconds: 5
@@ -185,7 +186,7 @@ def check_grant_on_another_file(use_other_file):
         fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 1)
         race.gate.hold(QUERY)
         b.close(old)
-        wait_until(race.gate.held_requests)
+        wait_for(race.gate.held_requests)
         race.gate.hold()
         use_other_file(a, b)
         race.settle()
@@ -226,7 +227,7 @@ def test_owner_ignores_a_grant_on_another_file_at_its_former_path():
             a.names()
         race.gate.hold(QUERY)
         b.close(old)
-        wait_until(race.gate.held_requests)
+        wait_for(race.gate.held_requests)
         race.gate.hold()
         b.write("next", b"text")
         b.rename("next", "old/job")
@@ -279,13 +280,13 @@ def test_late_check_of_a_grant_keeps_another_threads_lock_on_a_renamed_file():
         os.write(remote, b"text")
         race.gate.hold(QUERY)
         fcntl.lockf(remote, fcntl.LOCK_UN)
-        wait_until(race.gate.held_requests)
+        wait_for(race.gate.held_requests)
         race.gate.hold()
         fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         a.rename("job", "job.done")
         rival = race.queue(fcntl.lockf, b.open("job.done"), fcntl.LOCK_EX)
         race.gate.deliver()
-        wait_until(lambda: not (waiter.is_alive() and rival.is_alive()))
+        wait_for(lambda: not (waiter.is_alive() and rival.is_alive()))
         assert rival.is_alive(), "another host has locked the file"
         assert (outcome(waiter), attempt(os.fsync, fd)) == ("ok", "ok")
         fcntl.lockf(fd, fcntl.LOCK_UN)
@@ -379,7 +380,7 @@ def write_while_vacated(race, host, fd, data, command, restarts=False):
         lessee.ok(f"cd {host.path('')}; set -C; : >job")
         race.gate.hold(QUERY)
         writer = Call(os.write, fd, data)
-        wait_until(lambda: any(host.lock_name("job").encode() in request[3] for request in race.gate.requests))
+        wait_for(lambda: any(host.lock_name("job").encode() in request[3] for request in race.gate.requests))
         race.gate.hold()
         lessee.ok(command)
         if restarts:
@@ -541,7 +542,7 @@ def test_waiter_at_a_second_name_is_granted_before_a_later_request():
         fcntl.flock(fd, fcntl.LOCK_EX)
         later = race.queue(fcntl.flock, a.open("first"), fcntl.LOCK_EX)
         fcntl.flock(fd, fcntl.LOCK_UN)
-        wait_until(lambda: not (earlier.is_alive() and later.is_alive()))
+        wait_for(lambda: not (earlier.is_alive() and later.is_alive()))
         assert later.is_alive(), f"the later request returned {outcome(later)} first"
         earlier.returned()
         fcntl.lockf(earlier_fd, fcntl.LOCK_UN)
@@ -561,7 +562,7 @@ def test_cycle_through_a_second_name_fails_with_edeadlk():
         b.write("other", b"text")
         fd = linked_lease(a)
         threads = [race.queue(lock_both, b.open("other"), b.open("second")), Call(lock_both, fd, a.open("other"))]
-        wait_until(lambda: not any(thread.is_alive() for thread in threads), 30)
+        wait_for("the threads to exit", 30, lambda: not any(thread.is_alive() for thread in threads))
         results = sorted(map(outcome, threads))
         assert results in (["EDEADLK", "ok"], ["EDEADLOCK", "ok"]), results  # Python has two names for the errno.
 

@@ -11,9 +11,10 @@ import tempfile
 import threading
 import time
 
+from cluster import Failed, wait_for
 from fs_survives_locks import Call
 from gate import COMMAND, QUERY, SESSION_OPS, Gate, send_all
-from mountlib import RENEWED_TTL_S, Mount, Node, free_ports, wait_until
+from mountlib import RENEWED_TTL_S, Mount, Node, free_ports
 from two_hosts import Host
 from wire import Client, decode, one
 
@@ -106,14 +107,14 @@ class RequestGate(Gate):
             requests, self.requests = self.requests, []
             self.unanswered = {(link, number) for _, link, number, _ in requests}
             send_all([(link.node, frame) for _, link, _, frame in requests])
-        wait_until(lambda: all(link.node.fileno() < 0 for link, _ in self.unanswered.copy()))
+        wait_for(lambda: all(link.node.fileno() < 0 for link, _ in self.unanswered.copy()))
 
     def start_held(self, call, *args):
         """Start a call in a thread.  Return the thread when its command is held, or when it has returned."""
         self.hold(COMMAND)
         before = self.held_requests()
         thread = Call(call, *args)
-        wait_until(lambda: self.held_requests() - before or not thread.is_alive())
+        wait_for(lambda: self.held_requests() - before or not thread.is_alive())
         return thread
 
     def start_applied(self, call, *args, holds_queries=False):
@@ -124,7 +125,7 @@ class RequestGate(Gate):
         self.holds_queries_after_command = holds_queries
         before = len(self.withheld)
         thread = Call(call, *args)
-        wait_until(lambda: len(self.withheld) > before or not thread.is_alive())
+        wait_for(lambda: len(self.withheld) > before or not thread.is_alive())
         assert thread.is_alive(), f"the call returned before its result: {thread.error!r}"
         return thread
 
@@ -189,14 +190,14 @@ class Race:
                 sessions = map(decode, client.query(SESSIONS).get(5, []))
                 return all(one(session, 7) for session in sessions if one(session, 2) == GATED_HOST.encode())
 
-            wait_until(has_expired)
+            wait_for(has_expired)
 
     def queue(self, call, *args):
         """Start a blocking lock call in a thread.  Return the thread when the cluster has queued its request."""
         with self.client() as client:
             before = client.status()["waiters"]
             thread = Call(call, *args)
-            wait_until(lambda: client.status()["waiters"] > before or not thread.is_alive())
+            wait_for(lambda: client.status()["waiters"] > before or not thread.is_alive())
         assert thread.is_alive(), f"the call did not wait: {thread.error!r}"
         return thread
 
@@ -294,7 +295,7 @@ def check_all(check, cases):
     for case in cases:
         try:
             check(*case)
-        except AssertionError as e:
+        except (AssertionError, Failed) as e:
             label = ", ".join(getattr(part, "__name__", repr(part)) for part in case)
             failures.append(f"{label}: {e}")
     assert not failures, "\n".join(["", *failures])

@@ -74,8 +74,13 @@ def equal(got, wanted, what):
         raise Failed(f"{what}: {got!r}, not {wanted!r}")
 
 
-def wait_for(what, seconds, function, pause=0.02):
-    """Call function until it returns something true; that is returned."""
+def wait_for(what, seconds=60, function=None, pause=0.02):
+    """Call function until it returns something true; that is returned.
+
+    wait_for(function) omits the description.  The error then names the caller's line."""
+    if function is None:
+        caller = sys._getframe(1)
+        what, function = f"the condition at {caller.f_code.co_filename}:{caller.f_lineno}", what
     end = time.monotonic() + seconds
     while True:
         value = function()
