@@ -4,7 +4,6 @@ import contextlib
 import errno
 import fcntl
 import glob
-import json
 import os
 import re
 import shutil
@@ -17,7 +16,8 @@ import time
 import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Missing  # noqa: E402
+import wire  # noqa: E402
+from cluster import Missing, wait_for  # noqa: E402
 from ports import free_ports  # noqa: E402
 
 BUILD = os.environ.get("HOLDFAST_BUILD", "")
@@ -265,14 +265,14 @@ class Node:
     def wait_ready(self):
         """Wait until the node is the leader and has reached the feature level of small files."""
         def is_ready():
-            done = subprocess.run([program("holdfast"), "status", "--json", "--cluster", self.address], check=False,
-                                  capture_output=True, timeout=60)
-            if done.returncode == 0 and json.loads(done.stdout)["level"] >= 2:
-                return True
-            time.sleep(0.1)
-            return False
+            try:
+                with wire.Client("127.0.0.1", self.client) as client:
+                    status = client.status()
+            except (OSError, wire.Failure, IndexError):
+                return False
+            return status["state"] == "leader" and status["level"] >= 2
 
-        wait_until(is_ready)
+        wait_for("the node to lead at the level of small files", 60, is_ready)
 
     def close(self):
         if self.daemon.process.poll() is None:

@@ -21,7 +21,7 @@ STATUS_FIELDS = {1: "node_id", 2: "state", 3: "term", 4: "leader_id", 5: "commit
                  10: "digest_hi", 11: "snapshot_index", 15: "stall_max_us",
                  16: "snapshot_stall_max_us", 17: "snapshot_ms", 18: "snapshots",
                  19: "resident_bytes", 20: "entries", 21: "commands", 22: "reads", 23: "read_rounds",
-                 28: "connections", 29: "elections",
+                 28: "connections", 29: "elections", 31: "level",
                  36: "reason"}
 
 
