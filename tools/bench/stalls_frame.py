@@ -5,20 +5,15 @@ import functools
 import os
 import struct
 import subprocess
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-import harness  # noqa: F401  (It adds the test library to the path.)
-import cluster  # type: ignore[import]
-import gateway  # type: ignore[import]
-import wire as wire_module  # type: ignore[import]
+from stalls_wire import DAY_MS, FOREVER, acquire, command, execute, flags, lib, pack, wire
+import gateway as gateway_module  # type: ignore[import]
 
-lib: Any = cluster
-wire: Any = wire_module
+gateway: Any = gateway_module
 
-DAY_MS = 86_400_000
-FOREVER = 2**64 - 1
 HISTORY_MIB = 16
 
 # The names of the large state.  A row must leave them as they are.
@@ -37,6 +32,10 @@ class Scale:
     names: int
     past_holds: int
     clients: int
+
+    def of(self, count: int) -> int:
+        """Return a row's number of objects or requests at this scale."""
+        return count if self is LARGE else min(count, 20)
 
 
 LARGE = Scale(holds=100_000, waiters=10_000, watchers=5_000, names=10_000, past_holds=10_000, clients=32)
@@ -64,7 +63,7 @@ class Row:
     one of harness.FAILURES unless it gets the expected result.
 
     `covers` names the operations that the row sends: "fuse:MEMBER" of fuse_lowlevel_ops, "socket:BODY" or "frame:BODY"
-    of a ClientFrame for a mount's socket or a node, "command:NAME", "query:WHAT", "admin:WHAT" or "route:METHOD PATH".
+    of a ClientFrame for a mount's socket or a node, "command:NAME", "query:WHAT", "admin:WHAT" or "route:ENDPOINT".
 
     `limit` marks a replicated command that cannot be divided, and names the documented limit that bounds it.  Such a
     row may exceed the target if it causes no election.
@@ -97,38 +96,42 @@ class Probe:
         return float(turn_ns / 1e6 if n_loops == self.n_loops else "inf")
 
 
-def pipeline(connection: Any, number: int, bodies: Iterable[bytes], window: int = 512) -> list[Any]:
-    """Send ClientFrames with the body `number`, at most `window` at a time, and return the responses in order."""
-    responses: list[Any] = []
-    requests = list(bodies)
-    for at in range(0, len(requests), window):
-        ids = range(connection.id + 1, connection.id + 1 + len(requests[at:at + window]))
-        frames = [wire.field(1, i) + wire.field(number, body) for i, body in zip(ids, requests[at:at + window])]
-        connection.id = ids[-1]
-        connection.socket.sendall(b"".join(struct.pack("<I", len(frame)) + frame for frame in frames))
-        received: dict[int, Any] = {}
-        while len(received) < len(ids):
-            frame = connection.receive()
-            if wire.one(frame, 1) in ids:
-                received[wire.one(frame, 1)] = frame
-        responses += [received[i] for i in ids]
-    return responses
+def batches(paths: list[str]) -> list[list[str]]:
+    """Divide paths into the largest groups that one ACQUIRE takes."""
+    return [paths[at:at + 16] for at in range(0, len(paths), 16)]
 
 
-def commands(connection: Any, op: str, requests: Iterable[tuple[str, dict[str, Any]]], code: int = 0) -> list[Any]:
-    """Run a command for each path and fields, and return the decoded Results, which must have `code`."""
-    results = []
-    for frame in pipeline(connection, 3, (connection.command_body(op, [path], **fields) for path, fields in requests)):
-        if 6 in frame:
-            raise lib.Failed(f"{op}: {wire.Failure(wire.one(frame, 6))}")
-        results.append(wire.decode(wire.one(frame, 3)))
-        lib.equal(wire.one(results[-1], 1), code, f"the result code of {op}")
-    return results
+def long_path(directory: str, number: int) -> str:
+    """Return a path below `directory` that has the most bytes and components."""
+    parent = directory + f"/{'x' * 60}" * 14
+    return f"{parent}/{number:0{1022 - len(parent)}}"
 
 
-def lease(owner: str, uid: int = 0) -> dict[str, Any]:
-    """Return the fields of an ACQUIRE of an exclusive lease that creates its parents."""
-    return {"f2": 1, "f7": owner, "f9": 2, "f13": DAY_MS, "f21": uid, "f23": 0o644}
+@contextlib.contextmanager
+def session(client: Client) -> Iterator[Any]:
+    """Yield a connection to the leader with a session, and close the session with its holds and waiters."""
+    with client.site.session() as connection:
+        try:
+            yield connection
+        finally:
+            client.site.term()
+            with client.site.leader.connect() as closer:
+                closer.session_id, closer.seq = connection.session_id, connection.seq
+                execute(closer, [command("session-close")], "ok", "no_session")
+
+
+def shared(setup: Callable[[Client], Iterator[Any]]) -> Callable[[Client], contextlib.AbstractContextManager[Any]]:
+    """Make a context manager of a generator that runs only for a row's first client.  All clients get its value."""
+    value = None
+
+    @contextlib.contextmanager
+    def enter(client: Client) -> Iterator[Any]:
+        nonlocal value
+        with contextlib.ExitStack() as stack:
+            if client.index == 0:
+                value = stack.enter_context(contextlib.contextmanager(setup)(client))
+            yield value
+    return enter
 
 
 class Site:
@@ -182,17 +185,16 @@ class Site:
         with contextlib.ExitStack() as stack:
             c = stack.enter_context(self.session())
             past = [os.path.join(PAST, *["p" * 250] * 3, str(i)) for i in range(scale.past_holds)]
-            commands(c, "acquire", ((path, lease("past")) for path in past))
-            commands(c, "release", ((path, {"f7": "past"}) for path in past))
-            commands(c, "acquire", ((f"{HELD}/{i // 1000}/{i}", lease(f"owner-{i}", 2000 + i // 10_000))
-                                    for i in range(scale.holds)))
-            commands(c, "write", ((f"{WIDE}/{i}", {"f2": 1 | 512, "f18": "text", "f21": 2000, "f23": 0o644})
-                                  for i in range(scale.names)))
-            commands(c, "acquire", [(QUEUE, lease("holder"))])
-            for first in range(0, scale.waiters, 1000):
-                with self.session() as waiter:
-                    commands(waiter, "acquire", ((QUEUE, {**lease(f"waiter-{i}", 2000), "f14": FOREVER})
-                                                 for i in range(first, min(first + 1000, scale.waiters))), code=1)
+            with self.session() as former:
+                execute(former, (acquire(*paths) for paths in batches(past)))
+                execute(former, [command("session-close")])
+            held = batches([f"{HELD}/{i // 1000}/{i}" for i in range(scale.holds)])
+            execute(c, (acquire(*paths, owner=f"owner-{i}", ttl_ms=DAY_MS, uid=2000) for i, paths in enumerate(held)))
+            execute(c, (command("write", f"{WIDE}/{i}", flags=flags("parents", "make"), note="text", uid=2000, perm=0o644)
+                        for i in range(scale.names)))
+            execute(c, [acquire(QUEUE, owner="holder", ttl_ms=DAY_MS)])
+            execute(c, (acquire(QUEUE, owner=f"waiter-{i}", ttl_ms=DAY_MS, wait_ms=FOREVER, uid=2000)
+                        for i in range(scale.waiters)), "queued")
             for i in range(scale.watchers):
-                stack.enter_context(self.leader.connect()).request(5, wire.field(2, f"{WATCHED}/{i}"))
+                stack.enter_context(self.leader.connect()).request(5, pack("Subscribe", prefixes=f"{WATCHED}/{i}"))
             yield
