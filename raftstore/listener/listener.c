@@ -43,6 +43,7 @@ void conn_close(struct conn *c)
     uint64_t chunk_request = c->chunk_request;
     stream_close(c->stream);
     requests_orphan(c);
+    turn_forget(c);
     discard_queued(c);
     holder_probe_abandon(c);
     if (c->sub != NULL) {
@@ -173,9 +174,8 @@ static void conn_drained(void *arg)
 
 /* Input and disconnects. ------------------------------------------------------------------- */
 
-static int conn_on_frame(void *arg, struct bytes body)
+static int take_frame(struct conn *c, struct bytes body)
 {
-    struct conn *c = arg;
     struct scheduled *q;
     if (!c->hello)
         return conn_frame(c, body); /* Frees `c` if it rejects the hello. */
@@ -184,6 +184,18 @@ static int conn_on_frame(void *arg, struct bytes body)
         while ((q = scheduler_take_excess(&c->listener->schedulers[lane], &c->flows[lane])) != NULL)
             conn_dequeued(q, FRAME_EVICTED);
     }
+    return rv;
+}
+
+static int conn_on_frame(void *arg, struct bytes body)
+{
+    struct conn *c = arg;
+    struct listener *l = c->listener;
+    if (turn_defer_frame(c))
+        return STREAM_LATER;
+    uint64_t since_ns = clock_mono_ns(l->config.clock);
+    int rv = take_frame(c, body);
+    turn_charge(l, TURN_FRAMES, since_ns);
     return rv;
 }
 
@@ -260,6 +272,7 @@ void listener_adopt(struct listener *l, struct stream *s)
     c->begin_ms = now_ms_of(l);
     LIST_INIT(&c->requests);
     LIST_INIT(&c->probes);
+    STAILQ_INIT(&c->confirmed);
     for (unsigned lane = 0; lane < LANES; lane++)
         flow_init(&c->flows[lane], c);
     c->surplus = surplus;
@@ -291,11 +304,19 @@ static void listener_connection(uv_stream_t *server, int status)
         listener_adopt(l, s);
 }
 
-static void admit_queued(struct scheduler *s, uint64_t now_ns)
+static void admit_queued(struct listener *l, enum lane lane, uint64_t now_ns)
 {
+    struct scheduler *s = &l->schedulers[lane];
     struct scheduled *q;
-    while ((q = scheduler_take_next(s)) != NULL)
+    while (lane == LANE_COMMANDS && (q = scheduler_take_next(s)) != NULL)
         conn_dequeued(q, FRAME_ADMITTED);
+    /* A read that its client confirms is served on admission, so the window does not limit it. */
+    while (lane == LANE_READS && turn_has_room(l, TURN_READS) &&
+           (q = scheduler_take_next(s)) != NULL) {
+        uint64_t since_ns = clock_mono_ns(l->config.clock);
+        conn_dequeued(q, FRAME_ADMITTED);
+        turn_charge(l, TURN_READS, since_ns);
+    }
     while ((q = scheduler_take_late(s, now_ns)) != NULL)
         conn_dequeued(q, FRAME_OVERDUE);
 }
@@ -312,7 +333,7 @@ static uint64_t work_due_ns(const struct listener *l)
 uint64_t listener_flush(struct listener *l, uint64_t now_ns)
 {
     for (unsigned lane = 0; lane < LANES; lane++)
-        admit_queued(&l->schedulers[lane], now_ns);
+        admit_queued(l, lane, now_ns);
     events_flush(l->config.events);
     uint64_t probe_ns = holder_probe_flush(l, now_ns), queued_ns = work_due_ns(l);
     return probe_ns < queued_ns ? probe_ns : queued_ns;
@@ -385,6 +406,8 @@ struct listener *listener_new(const struct listener_config *config)
     TAILQ_INIT(&l->fresh);
     TAILQ_INIT(&l->conns);
     TAILQ_INIT(&l->surplus);
+    TAILQ_INIT(&l->turn.paused);
+    TAILQ_INIT(&l->turn.readers);
     TAILQ_INIT(&l->probes);
     TAILQ_INIT(&l->renames);
     arena_init(&l->arena);

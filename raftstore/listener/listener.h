@@ -43,6 +43,9 @@
 #define LISTENER_COMMAND_WAIT_NS (100 * NS_PER_MS)
 #define LISTENER_READ_WAIT_NS    (5 * NS_PER_S)
 
+/* The time that one turn of a node's event loop spends on frames, and again on confirmed reads. */
+#define LISTENER_TURN_NS (3 * NS_PER_MS)
+
 struct listener;
 struct request_stats;
 
@@ -72,6 +75,7 @@ struct listener_config {
     size_t output_total_max;  /* 0 = LISTENER_OUTPUT_TOTAL. */
     uint64_t hello_ms;        /* 0 = LISTENER_HELLO_MS. */
     unsigned window;          /* 0 = LISTENER_WINDOW. */
+    uint64_t turn_ns;         /* Budget of a turn (listener_begin_turn()); 0 = unlimited. */
     struct audit *audit;      /* Audit log for denials and admin requests; NULL = none. */
     struct spans *spans;      /* Queue for request spans; NULL disables tracing. */
     void *arg;
@@ -93,6 +97,8 @@ struct listener_config {
                                   struct bytes command);
     /* Start a linearizable read. If this returns REPLICA_OK, listener_read_done() follows. */
     enum replica_status (*read)(void *arg, uint64_t now_ns, uint64_t request_id);
+    /* Respond to a read that was passed to listener_read_confirmed(), by listener_read_done(). */
+    void (*serve_read)(void *arg, uint64_t request_id);
     /* Return the replica, for reads that clients confirm; NULL if the node is stopping. If this
      * callback is NULL, all reads use `read`. */
     struct replica *(*replica)(void *arg);
@@ -169,6 +175,10 @@ void listener_audit_detail(struct listener *l,
                            const char *key,
                            const char *text);
 
+/* Call config.serve_read for a confirmed read, now or in a later turn.  The read stays linearizable,
+ * because any later state is also at or after its read index. */
+void listener_read_confirmed(struct listener *l, uint64_t request_id);
+
 /* Complete a request. The client may have disconnected in the meantime. */
 void listener_command_done(struct listener *l,
                            uint64_t now_ns,
@@ -206,6 +216,13 @@ void listener_notify_members(struct listener *l);
 
 /* Reject new requests with SHUTTING_DOWN, and accept no more connections. */
 void listener_drain(struct listener *l);
+
+/* Renew the budgets of a turn.  Call before each poll.
+ * Return: true if work was deferred, in which case the poll must not block. */
+bool listener_begin_turn(struct listener *l);
+
+/* Continue the deferred work within this turn's budgets.  Call after each poll. */
+void listener_serve_deferred(struct listener *l);
 
 /* Admit queued requests and submit deferred ones. Call at the end of each loop iteration, before
  * the replica proposes the submitted commands.

@@ -17,6 +17,9 @@
 /* Commands and reads are scheduled separately, so that neither waits for the other. */
 enum lane { LANE_COMMANDS, LANE_READS, LANES };
 
+/* The kinds of work that each have a time budget in a turn of the event loop (listener_turn.c). */
+enum turn_budget { TURN_FRAMES, TURN_READS, TURN_BUDGETS };
+
 /* Why a frame is being handled. */
 enum frame_origin {
     FRAME_ARRIVED,  /* The frame was just read, and may have to be queued. */
@@ -37,6 +40,10 @@ struct conn {
     struct request_list requests;
     unsigned n_requests[REQUEST_KINDS];
     struct flow flows[LANES];
+    STAILQ_HEAD(, request) confirmed; /* Reads that wait for a later turn, oldest first. */
+    TAILQ_ENTRY(conn) reader_link;    /* In listener.turn.readers while `confirmed` is not empty. */
+    TAILQ_ENTRY(conn) paused_link;    /* In listener.turn.paused while `is_paused`. */
+    bool is_paused;                   /* The next frame waits for a later turn. */
     bool hello;
     bool surplus; /* Over the connection limit, and in listener.surplus until it is refused. */
     bool accepts_probes;             /* The client responds to holder probes (holder_probe.h). */
@@ -73,6 +80,14 @@ struct listener {
         unsigned n_reads;
         uint64_t until_ns;
     } crowd; /* Detects that many clients read at a high rate (listener_read.c). */
+    struct {
+        uint64_t spent_ns[TURN_BUDGETS];
+        /* While a paused connection is resumed: the value of spent_ns[TURN_FRAMES] that ends its
+         * share.  Otherwise 0. */
+        uint64_t share_end_ns;
+        struct conn_list paused, readers;
+        unsigned n_paused;
+    } turn;
     struct bind_set binds[LISTENER_BINDS_MAX];
     unsigned n_binds;
     unsigned n_binds_open;
@@ -135,6 +150,18 @@ bool conn_may_admin(struct conn *c, struct buf *ret_message);
 /* Filter events by the client's policy and feature level (events_sub.filter). */
 const struct lock_effect *
 conn_filter(void *arg, const struct lock_effect *effect, struct lock_effect *room);
+
+/* listener_turn.c -------------------------------------------------------------------------- */
+
+bool turn_has_room(const struct listener *l, enum turn_budget budget);
+/* Charge the time since `since_ns`, on the listener's clock, to a budget of this turn. */
+void turn_charge(struct listener *l, enum turn_budget budget, uint64_t since_ns);
+
+/* Return true if a connection's next frame must wait.  The caller then pauses the stream. */
+bool turn_defer_frame(struct conn *c);
+
+/* Discard the deferred work of a closing connection, whose requests no longer refer to it. */
+void turn_forget(struct conn *c);
 
 /* old_mounts.c ----------------------------------------------------------------------------- */
 

@@ -12,6 +12,7 @@ listener_sources = files(
   'listener_read.c',
   'listener_request.c',
   'listener_trace.c',
+  'listener_turn.c',
   'old_mounts.c',
   'request_stats.c',
   'requests.c',

@@ -15,9 +15,10 @@ struct trace_context;
 enum request_kind { REQUEST_COMMAND = 1, REQUEST_QUERY, REQUEST_ADMIN, REQUEST_KINDS };
 
 struct request {
-    LIST_ENTRY(request) link; /* In the connection's request list. */
-    void *owner;              /* The connection; NULL after it has closed. */
-    uint64_t frame_id;        /* The id that the client chose for the request. */
+    LIST_ENTRY(request) link;             /* In the connection's request list. */
+    STAILQ_ENTRY(request) confirmed_link; /* In conn.confirmed, while a read waits there. */
+    void *owner;                          /* The connection; NULL after it has closed. */
+    uint64_t frame_id;                    /* The id that the client chose for the request. */
     uint64_t begin_ns;
     /* Owned data that depends on the request kind: a copy of the query, the audit fields of an
      * admin request, or, for a command whose connection has closed, the client's identity. */
@@ -33,6 +34,7 @@ struct request {
     /* The request's share of the scheduler's limit on requests in flight, from scheduler_start(); 0
      * until the replica has the request. */
     unsigned cost;
+    unsigned work;    /* For a command: lock_estimate_work(). */
     bool with_voters; /* For a query: the response gets NodeFrame.quorum. */
 };
 

@@ -136,6 +136,7 @@ static void on_check(uv_check_t *check)
 {
     struct node *n = check->data;
     stall_poll_ended(n);
+    listener_serve_deferred(n->listener);
     (void)uv_idle_stop(&n->awake); /* Cannot fail. */
     node_deliver_deferred(n);
     if (node_is_alive(n))
@@ -155,7 +156,10 @@ static void on_check(uv_check_t *check)
 
 static void on_prepare(uv_prepare_t *prepare)
 {
-    stall_poll_begins(prepare->data, clock_mono_ns(clock_system()));
+    struct node *n = prepare->data;
+    stall_poll_begins(n, clock_mono_ns(clock_system()));
+    if (listener_begin_turn(n->listener))
+        node_wake(n);
 }
 
 /* Start building the shadow table, the copy of the lock table for snapshots, once the node has

@@ -278,6 +278,8 @@ int node_first_members(const struct node_config *config,
 
 /* node_io.c */
 void node_io_deinit(struct node *n);
+/* Respond to a confirmed read (listener_config.serve_read). */
+void node_serve_read(void *arg, uint64_t read_id);
 
 /* node_tls.c: node_load_tls() loads the certificates, if configured, and returns like
  * node_reload_tls(). node_tls_sweep() runs once a second to reload renewed certificates and to warn

@@ -438,9 +438,8 @@ static void io_command_done(void *arg,
         listener_command_done(n->listener, now(), request_id, status, result, index);
 }
 
-static void io_read_done(void *arg, uint64_t read_id, enum replica_status status)
+static void finish_read(struct node *n, uint64_t read_id, enum replica_status status)
 {
-    struct node *n = arg;
     /* The read may have waited for the entry that revokes its client. */
     if (n->trust.is_urgent &&
         node_trust_refusal(n, listener_request_stream(n->listener, read_id)) != NULL)
@@ -449,6 +448,21 @@ static void io_read_done(void *arg, uint64_t read_id, enum replica_status status
         return;
     if (!admin_read_done(n, read_id, status))
         listener_read_done(n->listener, read_id, status);
+}
+
+void node_serve_read(void *arg, uint64_t read_id)
+{
+    struct node *n = arg;
+    finish_read(n, read_id, node_is_alive(n) ? REPLICA_OK : REPLICA_STOPPED);
+}
+
+static void io_read_done(void *arg, uint64_t read_id, enum replica_status status)
+{
+    struct node *n = arg;
+    if (status == REPLICA_OK)
+        listener_read_confirmed(n->listener, read_id);
+    else
+        finish_read(n, read_id, status);
 }
 
 static void
