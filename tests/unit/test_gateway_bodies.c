@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "raftstore/base/json_size.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/base/random.h"
 #include "tools/gateway/codec/json_write.h"
@@ -274,6 +275,43 @@ static void test_random_bodies_are_parsed_or_rejected(void **state)
     assert_true(n_read > 100);
 }
 
+static unsigned n_allocations;
+
+static void *count_allocation(size_t size)
+{
+    n_allocations++;
+    return malloc(size);
+}
+
+/* Return a body for both protocols with this many values. */
+static struct buf body_with_values(unsigned n)
+{
+    struct buf b = text("{\"client_params\":{\"id\":\"x\",\"group\":\"g\"},\"more\":[0");
+    for (unsigned i = 6; i < n; i++)
+        buf_printf(&b, ",\"\\\",[{\\\\\""); /* The signs in a string are not values. */
+    buf_printf(&b, "]}");
+    return b;
+}
+
+static void test_body_with_too_many_values_is_rejected_before_parsing(void **state)
+{
+    (void)state;
+    json_set_alloc_funcs(count_allocation, free);
+    for (unsigned n = JSON_VALUES_MAX; n <= JSON_VALUES_MAX + 1; n++) {
+        struct fleetlock_body machine = {0};
+        struct terraform_lock_info info = {0};
+        struct buf body = body_with_values(n);
+        n_allocations = 0;
+        assert_int_equal(fleetlock_body_read(&body, &machine) != NULL, n > JSON_VALUES_MAX);
+        assert_int_equal(terraform_lock_info_read(&body, &info) != NULL, n > JSON_VALUES_MAX);
+        assert_int_equal(n_allocations == 0, n > JSON_VALUES_MAX);
+        fleetlock_body_deinit(&machine);
+        terraform_lock_info_deinit(&info);
+        buf_deinit(&body);
+    }
+    json_set_alloc_funcs(malloc, free);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -283,6 +321,7 @@ int main(void)
         cmocka_unit_test(test_terraform_lock_ids_are_parsed),
         cmocka_unit_test(test_long_note_keeps_the_important_fields),
         cmocka_unit_test(test_owner_matches_only_its_own_subject),
+        cmocka_unit_test(test_body_with_too_many_values_is_rejected_before_parsing),
         cmocka_unit_test(test_random_bodies_are_parsed_or_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

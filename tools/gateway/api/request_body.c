@@ -1,5 +1,6 @@
 #include "tools/gateway/api/request_body.h"
 
+#include "raftstore/base/json_size.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/base/text_file.h"
 #include "tools/gateway/codec/json_read.h"
@@ -290,6 +291,10 @@ static bool parse_object(struct http_request *request,
     json_error_t error;
     const char *name;
     json_t *v;
+    if (json_is_too_large(bytes_of(request->body.data, request->body.size))) {
+        problem_respond(request, &PROBLEM_BAD_REQUEST, "invalid request body: " JSON_TOO_LARGE);
+        return false;
+    }
     f->root = json_loadb((const char *)request->body.data, request->body.size,
                          JSON_REJECT_DUPLICATES, &error);
     if (f->root == NULL) {

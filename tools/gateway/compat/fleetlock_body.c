@@ -1,5 +1,6 @@
 #include "tools/gateway/compat/fleetlock_body.h"
 
+#include "raftstore/base/json_size.h"
 #include "raftstore/base/text_file.h"
 #include "tools/gateway/config/fleetlock_slots.h"
 
@@ -34,6 +35,8 @@ const char *fleetlock_body_read(struct buf *body, struct fleetlock_body *ret)
     const char *error = text_file_clean(body);
     if (error != NULL)
         return error;
+    if (json_is_too_large(bytes_of(body->data, body->size)))
+        return JSON_TOO_LARGE;
     if (body->size > 0)
         b.root = json_loadb((const char *)body->data, body->size, JSON_REJECT_DUPLICATES, NULL);
     error = parse_params(&b);

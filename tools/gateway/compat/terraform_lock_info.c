@@ -1,5 +1,6 @@
 #include "tools/gateway/compat/terraform_lock_info.h"
 
+#include "raftstore/base/json_size.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/base/text_file.h"
 #include "tools/gateway/codec/json_write.h"
@@ -26,6 +27,8 @@ const char *terraform_lock_info_read(struct buf *body, struct terraform_lock_inf
 {
     struct terraform_lock_info info = {0};
     const char *error = text_file_clean(body);
+    if (error == NULL && json_is_too_large(bytes_of(body->data, body->size)))
+        error = JSON_TOO_LARGE;
     if (error == NULL && body->size > 0) {
         info.root = json_loadb((const char *)body->data, body->size, JSON_REJECT_DUPLICATES, NULL);
         error = parse_id(&info);
