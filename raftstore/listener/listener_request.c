@@ -3,6 +3,7 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/credentials.h"
+#include "raftstore/base/json_size.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/base/version.h"
@@ -20,6 +21,10 @@
 #include <stdlib.h>
 
 #include <jansson.h>
+
+/* The scheduler counts each unit of a command's work as this many bytes.  A client's expensive commands
+ * then wait in its own queue, and not in the replica's, where they would delay every keepalive. */
+#define WORK_BYTES ((size_t)128)
 
 static void put(struct conn *c, const Hf__NodeFrame *frame)
 {
@@ -349,7 +354,7 @@ bool request_submit(struct listener *l, struct request *r, struct bytes command)
     if (status == REPLICA_OK) {
         if (r->what != LOCK_OP_SESSION_KEEPALIVE)
             r->cost = scheduler_start(&l->schedulers[LANE_COMMANDS], &c->flows[LANE_COMMANDS],
-                                      command.size);
+                                      command.size + r->work * WORK_BYTES);
         return true;
     }
     if (status == REPLICA_TOO_NEW) {
@@ -394,6 +399,8 @@ static void on_command(struct conn *c, uint64_t frame_id, struct bytes bytes)
     struct request *r = begin(c, frame_id, REQUEST_COMMAND);
     if (r == NULL)
         return;
+    const struct lock_table *table = l->config.state(l->config.arg).table;
+    r->work = table != NULL ? lock_estimate_work(table, &checked) : 0;
     if (l->has_trace || (l->config.spans != NULL && !is_session_op(checked.op))) {
         struct lock_target target = {checked.n_paths > 0 ? checked.paths[0] : bytes_of(NULL, 0),
                                      checked.parent_id, checked.file_id, checked.owner,
@@ -580,6 +587,10 @@ static void on_admin(struct conn *c, uint64_t frame_id, const Hf__Admin *a)
     l->what = REQUEST_WHAT_ADMIN;
     const char *text = NULL;
     uint64_t now_ns = clock_mono_ns(l->config.clock);
+    if (json_is_too_large(pack_bytes(a->request))) {
+        fail_status(c, frame_id, REPLICA_BAD, JSON_TOO_LARGE);
+        return;
+    }
     if (a->what == HF__ADMIN__WHAT__CERTIFICATES && l->config.certificates != NULL) {
         on_certificates(c, frame_id, a);
         return;

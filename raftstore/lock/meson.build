@@ -14,6 +14,7 @@ lock_lib = static_library(
     'directory_move.c',
     'effect.c',
     'entry_tree.c',
+    'estimate.c',
     'evict.c',
     'expire.c',
     'export.c',

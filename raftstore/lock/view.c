@@ -382,11 +382,24 @@ void lock_session_holds(const struct lock_table *t,
                         bool (*visit)(void *arg, struct bytes path, const struct lock_hold_view *h),
                         void *arg)
 {
+    lock_session_holds_from(t, session_id, 0, visit, arg);
+}
+
+void lock_session_holds_from(const struct lock_table *t,
+                             uint64_t session_id,
+                             uint64_t token,
+                             bool (*visit)(void *arg,
+                                           struct bytes path,
+                                           const struct lock_hold_view *h),
+                             void *arg)
+{
     char path[LOCK_PATH_BYTES_MAX];
     const struct session *s = session_find(t, session_id);
     if (s == NULL)
         return;
     for (const struct hold *h = s->holds; h != NULL; h = hold_extra(h)->session_next) {
+        if (h->token < token)
+            continue;
         struct lock_hold_view v = view_hold(t, h);
         node_path_write(h->node, path);
         if (!visit(arg, bytes_of(path, node_path_size(h->node)), &v))

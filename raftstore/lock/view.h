@@ -227,6 +227,12 @@ bool lock_find_session(const struct lock_table *t,
  * because such a retry reveals the current holders of the paths that it names. */
 bool lock_is_repeated(const struct lock_table *t, uint64_t session_id, uint64_t seq);
 
+/* Estimate the work of applying a command to the present table, from 1 to LOCK_WORK_MAX.  A unit is
+ * about the work of one effect.  The command may be invalid.  The estimate only decides how commands
+ * are batched, and never affects a result. */
+#define LOCK_WORK_MAX 4096u
+unsigned lock_estimate_work(const struct lock_table *t, const struct lock_command *command);
+
 /* Visit sessions in id order, starting after `after` (0 = from the first). */
 void lock_sessions(const struct lock_table *t,
                    uint64_t after,
@@ -238,6 +244,15 @@ void lock_session_holds(const struct lock_table *t,
                         uint64_t session_id,
                         bool (*visit)(void *arg, struct bytes path, const struct lock_hold_view *h),
                         void *arg);
+
+/* As lock_session_holds(), but skip the holds whose tokens are below `token`. */
+void lock_session_holds_from(const struct lock_table *t,
+                             uint64_t session_id,
+                             uint64_t token,
+                             bool (*visit)(void *arg,
+                                           struct bytes path,
+                                           const struct lock_hold_view *h),
+                             void *arg);
 
 /* Counts of the objects in the lock table, with its limits and log position. */
 struct lock_counts {

@@ -440,7 +440,7 @@ static void respond_session(struct gather *g, const Hf__Query *q, Hf__QueryReply
     g->sessions[g->n_sessions++] = session_make(g, &v);
     g->own_session = access_is_own(g->access, &v);
     g->behind = q->token != 0 ? q : NULL; /* Holds are visited in token order. */
-    lock_session_holds(g->table, q->session_id, session_hold_visit, g);
+    lock_session_holds_from(g->table, q->session_id, q->token, session_hold_visit, g);
 }
 
 static void respond_token(struct gather *g, uint64_t token, Hf__QueryReply *reply)

@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "raftstore/lock/view.h"
 #include "raftstore/replica/apply.h"
 #include "raftstore/wire/level.h"
 
@@ -23,7 +24,8 @@ static void apply_each(void *arg,
     struct replica *r = job->r;
     const struct inflight_entry *f = job->f;
     r->apply.stamp_ns = command->stamp_ns;
-    r->apply.work += 1 + effects->n;
+    /* A command that fails after a search has no effects, but the estimate covers the search. */
+    r->apply.work += lock_estimate_work(r->table, command) + effects->n;
     job->n = position + 1;
     if (f != NULL && command->op == LOCK_OP_TICK)
         r->lead.tick_pending = false;
@@ -124,13 +126,11 @@ static bool has_change_waiting(const struct replica *r)
     return r->apply.change_committed > r->applied;
 }
 
-/* Return true if this event loop iteration has applied as much as it may. A node that replays its
- * log or catches up spreads the work over several iterations, so that it keeps sending and
- * responding to heartbeats. A leader that already serves requests is exempt, because it has only
- * its in-flight entries to apply. */
+/* Return true if this event loop iteration has applied as much as it may. A node spreads the work
+ * over several iterations, so that it keeps sending and responding to heartbeats. */
 static bool is_turn_spent(const struct replica *r)
 {
-    return r->apply.work >= REPLICA_APPLY_WORK && !r->ready && !has_change_waiting(r);
+    return r->apply.work >= REPLICA_APPLY_WORK && !has_change_waiting(r);
 }
 
 /* Return true if a follower may delay applying entries. A follower's table is rarely read, and

@@ -97,6 +97,7 @@ struct queued_command {
     uint64_t stamp_ns; /* Cluster time at which the command arrived. */
     /* Size of the command's data in replica.queue_bytes, which stores the data in queue order. */
     size_t size_bytes;
+    unsigned work; /* From lock_estimate_work(). */
     /* The replica issued this command itself, such as a TICK that expires leases, so no result is
      * reported. */
     bool own;

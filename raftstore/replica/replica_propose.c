@@ -125,24 +125,20 @@ static uint64_t keepalive_delay_ns(const struct replica *r, const struct lock_co
 }
 
 /* Return how long a client's command may stay in the queue to share an entry with later ones. */
-static uint64_t allowed_delay_ns(const struct replica *r, struct bytes command)
+static uint64_t allowed_delay_ns(const struct replica *r, const struct lock_command *c)
 {
-    const uint8_t *p = command.data;
-    struct lock_command c;
-    if (command.size < 2 || p[0] != 0x08 ||
-        (p[1] != LOCK_OP_ACQUIRE && p[1] != LOCK_OP_SESSION_KEEPALIVE) ||
-        !translate_parse_plain(command, &c))
-        return 0;
-    if (c.op == LOCK_OP_SESSION_KEEPALIVE)
-        return keepalive_delay_ns(r, &c);
-    return will_wait(r, &c) ? REPLICA_DEFER_NS : 0;
+    if (c->op == LOCK_OP_SESSION_KEEPALIVE)
+        return keepalive_delay_ns(r, c);
+    return c->op == LOCK_OP_ACQUIRE && will_wait(r, c) ? REPLICA_DEFER_NS : 0;
 }
 
 static void queue_add(struct replica *r, uint64_t request_id, struct bytes command, bool own)
 {
     if (r->queue.n == r->queue.n_alloc)
         queue_grow(r);
-    uint64_t delay_ns = own ? 0 : allowed_delay_ns(r, command);
+    struct lock_command c;
+    bool is_parsed = !own && translate_parse_plain(command, &c);
+    uint64_t delay_ns = is_parsed ? allowed_delay_ns(r, &c) : 0;
     bool deferrable = delay_ns > 0;
     if (deferrable &&
         (r->queue.n_deferrable++ == 0 || r->now_ns + delay_ns < r->queue.defer_until_ns))
@@ -151,6 +147,10 @@ static void queue_add(struct replica *r, uint64_t request_id, struct bytes comma
         .request_id = request_id,
         .stamp_ns = propose_stamp(r),
         .size_bytes = command.size,
+        /* No released client encodes a command so that it needs the general parser. */
+        .work = own         ? 1
+                : is_parsed ? lock_estimate_work(r->table, &c)
+                            : LOCK_WORK_MAX,
         .own = own,
         .deferrable = deferrable,
     };
@@ -293,17 +293,19 @@ static bool propose_chunk(struct replica *r, struct log_chunk *chunk, struct inf
     return rv == 0;
 }
 
-/* Return how many queued commands fit into the next entry, and the entry's size. */
+/* Return how many queued commands fit into the next entry, and the entry's size.  An entry is
+ * applied in one turn of the event loop, so its work is limited too. */
 static unsigned propose_measure(const struct replica *r, size_t *ret_size)
 {
     size_t size = ENTRY_HEAD_BYTES;
-    unsigned n = 0;
+    unsigned n = 0, work = 0;
     uint64_t first_ns = queue_at(r, 0)->stamp_ns;
     for (; n < r->queue.n && n < REPLICA_ENTRY_COMMANDS; n++) {
         const struct queued_command *c = queue_at(r, n);
         uint64_t delta = replica_rule(r, RULE_OWN_STAMP) ? c->stamp_ns - first_ns : 0;
         size_t more = entry_command_size(c->size_bytes, delta);
-        if (n > 0 && size + more > r->config.entry_bytes_max)
+        work += c->work;
+        if (n > 0 && (size + more > r->config.entry_bytes_max || work > LOCK_WORK_MAX))
             break;
         size += more;
     }

@@ -287,6 +287,79 @@ static void test_visitor_can_stop_the_iteration(void **state)
     lock_table_free(f.t);
 }
 
+static bool count_path(void *arg, struct bytes path, const struct lock_hold_view *h)
+{
+    (void)path;
+    (void)h;
+    ++*(unsigned *)arg;
+    return true;
+}
+
+/* Give the session `n` separate ranges of "f".  Return: the last token. */
+static uint64_t hold_ranges(struct fixture *f, unsigned n)
+{
+    struct lock_result r = {0};
+    for (uint64_t i = 1; i <= n; i++) {
+        r = step(f, (struct lock_command){.op = LOCK_OP_ACQUIRE,
+                                          .paths = {bytes_str("f")},
+                                          .n_paths = 1,
+                                          .owner = bytes_str("o"),
+                                          .kind = LOCK_KIND_POSIX,
+                                          .mode = LOCK_EXCLUSIVE,
+                                          .start = 2 * i,
+                                          .end = 2 * i});
+        assert_int_equal(r.code, LOCK_OK);
+    }
+    return r.token;
+}
+
+static void test_holds_before_a_cursor_are_not_visited(void **state)
+{
+    (void)state;
+    struct fixture f;
+    unsigned n = 0;
+    begin(&f);
+    lock_session_holds_from(f.t, 1, hold_ranges(&f, 100) - 2, count_path, &n);
+    assert_int_equal(n, 3);
+    lock_table_free(f.t);
+}
+
+static unsigned estimate(const struct fixture *f, enum lock_op op, const char *path)
+{
+    struct lock_command c = {.op = op,
+                             .session_id = 1,
+                             .paths = {bytes_str(path)},
+                             .n_paths = 1,
+                             .owner = bytes_str("o")};
+    return lock_estimate_work(f->t, &c);
+}
+
+static void test_estimate_grows_with_the_effects_of_a_command(void **state)
+{
+    (void)state;
+    struct fixture f;
+    char owner[16];
+    begin(&f);
+    (void)hold_ranges(&f, 100);
+    acquire(&f, "d/readers", "o", LOCK_EXCLUSIVE);
+    acquire(&f, "d/writers", "o", LOCK_EXCLUSIVE);
+    for (unsigned i = 0; i < 100; i++) {
+        (void)snprintf(owner, sizeof owner, "%u", i);
+        acquire(&f, "d/readers", owner, LOCK_SHARED);
+        acquire(&f, "d/writers", owner, LOCK_EXCLUSIVE);
+    }
+    assert_true(estimate(&f, LOCK_OP_SESSION_CLOSE, "") >= 300);
+    assert_true(estimate(&f, LOCK_OP_RELEASE, "f") >= 100);
+    assert_true(estimate(&f, LOCK_OP_RELEASE, "d/readers") >= 100);
+    assert_true(estimate(&f, LOCK_OP_RENAME, "d") >= LOCK_MOVED_MAX);
+    assert_true(estimate(&f, LOCK_OP_ACQUIRE, "d/.holdfast") >= 100);
+    /* The commands of a handoff still share large entries. */
+    assert_true(estimate(&f, LOCK_OP_RELEASE, "d/writers") <= 4);
+    assert_true(estimate(&f, LOCK_OP_ACQUIRE, "d/writers") <= 4);
+    assert_true(estimate(&f, LOCK_OP_RENAME, "f") <= 4);
+    lock_table_free(f.t);
+}
+
 static void test_many_holds_survive_a_snapshot(void **state)
 {
     (void)state;
@@ -407,6 +480,8 @@ int main(void)
         cmocka_unit_test(test_paths_are_validated),
         cmocka_unit_test(test_entries_are_listed),
         cmocka_unit_test(test_views_show_holds_and_waiters),
+        cmocka_unit_test(test_holds_before_a_cursor_are_not_visited),
+        cmocka_unit_test(test_estimate_grows_with_the_effects_of_a_command),
         cmocka_unit_test(test_many_holds_survive_a_snapshot),
         cmocka_unit_test(test_corrupt_snapshot_is_rejected),
         cmocka_unit_test(test_visitor_can_stop_the_iteration),

@@ -174,6 +174,29 @@ static void test_small_entry_waits_for_a_larger_predecessor(void **state)
     rig_close(&rig);
 }
 
+static void test_expensive_commands_are_applied_over_several_turns(void **state)
+{
+    /* A packed RENAME of "a", which may be a directory, and so takes half the work of a turn. */
+    static const uint8_t rename[] = {0x08, LOCK_OP_RENAME, 0x32, 1, 'a'};
+    enum { N = 6 };
+    (void)state;
+    rig_open(&rig, &three);
+    rig_ready(&rig);
+    rig.r->config.entries_inflight_max = N;
+    for (unsigned id = 1; id <= N; id++)
+        assert_int_equal(replica_submit(rig.r, rig.now_ns, id, REPLICA_ORDINARY,
+                                        bytes_of(rename, sizeof rename)),
+                         REPLICA_OK);
+    assert_int_equal(submit_commands(0), N);
+    rig_append_result(&rig, 2, replica_view(rig.r).term, 0, replica_view(rig.r).last_index);
+    for (unsigned n_done = 2; n_done <= N; n_done += 2) {
+        uint64_t wake_ns = rig_flush(&rig);
+        assert_int_equal(rig.n_commands, n_done);
+        assert_int_equal(wake_ns <= rig.now_ns, n_done < N);
+    }
+    rig_close(&rig);
+}
+
 /* Cluster time pauses without a leader and resumes from the newest timestamp in the log. */
 static void test_cluster_time_pauses_without_a_leader(void **state)
 {
@@ -858,6 +881,7 @@ int main(void)
         cmocka_unit_test(test_log_older_than_the_snapshot_is_dropped),
         cmocka_unit_test(test_pending_commands_fail_when_leadership_is_lost),
         cmocka_unit_test(test_small_entry_waits_for_a_larger_predecessor),
+        cmocka_unit_test(test_expensive_commands_are_applied_over_several_turns),
         cmocka_unit_test(test_cluster_time_pauses_without_a_leader),
         cmocka_unit_test(test_due_deadline_causes_exactly_one_tick),
         cmocka_unit_test(test_follower_applies_entries_in_batches),

@@ -2,6 +2,7 @@
 #include "tests/unit/listener_harness.h"
 
 #include "raftstore/listener/scheduler.h"
+#include "raftstore/lock/lock.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -288,6 +289,146 @@ static void test_reads_have_their_own_window(void **state)
     assert_int_equal(lt_receive(&t, &heavy)->id, 5);
 }
 
+/* ---- Budgets of a turn ------------------------------------------------------------------- */
+
+enum { TURN_STEPS = 4 };
+static unsigned n_served;
+static struct lock_table *table;
+
+/* This clock counts the submitted commands and the served reads. */
+static uint64_t count_steps(const struct clock *c)
+{
+    (void)c;
+    return (t.n_submitted + n_served) * NS_PER_US;
+}
+
+static void serve_read(void *arg, uint64_t request_id)
+{
+    (void)arg;
+    n_served++;
+    listener_read_done(t.listener, request_id, REPLICA_OK);
+}
+
+static struct access_state state_with_table(void *arg)
+{
+    (void)arg;
+    return (struct access_state){.table = table};
+}
+
+static int setup_turns(void **state)
+{
+    static const struct clock steps = {.mono_ns = count_steps};
+    (void)state;
+    n_served = 0;
+    table = lock_table_new();
+    lt_begin_with(&t, (struct listener_config){.clock = &steps,
+                                               .turn_ns = TURN_STEPS * NS_PER_US,
+                                               .window = 100,
+                                               .serve_read = serve_read,
+                                               .state = state_with_table});
+    lt_greet(&t, &heavy);
+    lt_greet(&t, &light);
+    return 0;
+}
+
+static int teardown_turns(void **state)
+{
+    (void)teardown(state);
+    lock_table_free(table);
+    return 0;
+}
+
+/* Run one turn.  Return: true if the previous one has deferred work. */
+static bool next_turn(void)
+{
+    bool has_deferred = listener_begin_turn(t.listener);
+    listener_serve_deferred(t.listener);
+    return has_deferred;
+}
+
+static void confirm_reads(struct raw *r, unsigned n)
+{
+    uint64_t ids[4 * TURN_STEPS];
+    for (unsigned i = 0; i < n; i++) {
+        lt_send_query(r, i + 1);
+        barrier(r);
+        ids[i] = t.read_id;
+    }
+    for (unsigned i = 0; i < n; i++)
+        listener_read_confirmed(t.listener, ids[i]);
+}
+
+static void test_burst_of_frames_is_divided_into_turns(void **state)
+{
+    (void)state;
+    for (unsigned id = 1; id <= 3 * TURN_STEPS; id++)
+        lt_send_command(&heavy, id, LOCK_OP_ACQUIRE);
+    net_run_for(&t.net, 50);
+    for (unsigned turn = 1; turn <= 3; turn++) {
+        assert_int_equal(t.n_submitted, turn * TURN_STEPS);
+        assert_int_equal(next_turn(), turn < 3);
+        net_run_for(&t.net, 50);
+    }
+    for (unsigned i = 0; i < 3 * TURN_STEPS; i++) {
+        complete(i);
+        expect_result(&heavy, i + 1);
+    }
+}
+
+static void test_keepalive_overtakes_the_burst_of_another_client(void **state)
+{
+    (void)state;
+    for (unsigned id = 1; id <= 4 * TURN_STEPS; id++)
+        lt_send_command(&heavy, id, LOCK_OP_ACQUIRE);
+    net_run_for(&t.net, 50);
+    lt_send_command(&light, 1, LOCK_OP_SESSION_KEEPALIVE);
+    net_run_for(&t.net, 50);
+    assert_true(next_turn());
+    assert_int_equal(t.n_submitted, 2 * TURN_STEPS);
+    assert_int_equal(listener_stats(t.listener).keepalives, 1);
+}
+
+static void test_confirmed_reads_are_served_round_robin_over_several_turns(void **state)
+{
+    (void)state;
+    confirm_reads(&heavy, 3 * TURN_STEPS);
+    confirm_reads(&light, 1);
+    assert_int_equal(n_served, TURN_STEPS);
+    assert_true(next_turn());
+    assert_int_equal(n_served, 2 * TURN_STEPS);
+    assert_int_equal(lt_receive(&t, &light)->body_case, HF__NODE_FRAME__BODY_QUERY);
+    assert_true(next_turn() && next_turn() && !next_turn());
+    for (unsigned id = 1; id <= 3 * TURN_STEPS; id++)
+        assert_int_equal(lt_receive(&t, &heavy)->id, id);
+}
+
+static void test_disconnect_discards_deferred_reads(void **state)
+{
+    struct raw gone;
+    (void)state;
+    lt_greet(&t, &gone);
+    confirm_reads(&gone, 2 * TURN_STEPS);
+    raw_close(&gone);
+    net_run_for(&t.net, 50);
+    assert_false(next_turn());
+    assert_int_equal(n_served, TURN_STEPS);
+    assert_int_equal(listener_stats(t.listener).requests, 0);
+}
+
+static void test_expensive_commands_wait_in_their_own_queue(void **state)
+{
+    /* A packed RENAME of "a", which may be a directory. */
+    static const uint8_t command[] = {0x08, LOCK_OP_RENAME, 0x32, 1, 'a'};
+    Hf__ClientFrame frame = HF__CLIENT_FRAME__INIT;
+    (void)state;
+    frame.body_case = HF__CLIENT_FRAME__BODY_COMMAND;
+    frame.command = pack_binary(bytes_of(command, sizeof command));
+    for (frame.id = 1; frame.id <= 3; frame.id++)
+        raw_send_message(&heavy, &frame.base);
+    barrier(&heavy);
+    assert_int_equal(t.n_submitted, 1);
+}
+
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
@@ -300,6 +441,17 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_overdue_upkeep_is_not_rejected, setup, teardown),
         cmocka_unit_test_setup_teardown(test_release_survives_disconnect, setup, teardown),
         cmocka_unit_test_setup_teardown(test_reads_have_their_own_window, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_burst_of_frames_is_divided_into_turns, setup_turns,
+                                        teardown_turns),
+        cmocka_unit_test_setup_teardown(test_keepalive_overtakes_the_burst_of_another_client,
+                                        setup_turns, teardown_turns),
+        cmocka_unit_test_setup_teardown(
+            test_confirmed_reads_are_served_round_robin_over_several_turns, setup_turns,
+            teardown_turns),
+        cmocka_unit_test_setup_teardown(test_disconnect_discards_deferred_reads, setup_turns,
+                                        teardown_turns),
+        cmocka_unit_test_setup_teardown(test_expensive_commands_wait_in_their_own_queue,
+                                        setup_turns, teardown_turns),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
