@@ -17,9 +17,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define READ_BYTES      (64u * 1024u)
-#define USER_TIMEOUT_MS 10000 /* TCP_USER_TIMEOUT; see tcp(7). */
-#define KEEPALIVE_S     5     /* Idle time before the kernel sends TCP keepalive probes. */
+#define READ_BYTES      (64u * 1024u) /* The most that one turn of the event loop reads. */
+#define USER_TIMEOUT_MS 10000         /* TCP_USER_TIMEOUT; see tcp(7). */
+#define KEEPALIVE_S     5             /* Idle time before the kernel sends TCP keepalive probes. */
 #define OUT_KEEP_BYTES  (256u * 1024u)
 
 struct client_conn {
@@ -46,6 +46,7 @@ struct client_conn {
     unsigned n_busy;  /* Handles and requests that refer to this connection. */
     bool stream_open; /* `u` is initialized and not closing. */
     bool write_busy;
+    bool has_full_read; /* libuv reads again immediately, which on_alloc() declines. */
     bool ready;
     bool closed; /* client_conn_close() or on_lost was called. */
 };
@@ -234,8 +235,8 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
     struct client_conn *k = handle->data;
     (void)suggested;
     struct buf *to = k->tls != NULL ? &k->raw : &k->in;
-    uint8_t *p = buf_reserve(to, READ_BYTES);
-    *ret_buf = uv_buf_init((char *)p, (unsigned)(to->size_alloc - to->size));
+    /* An empty buffer ends the reads of this turn with UV_ENOBUFS. */
+    *ret_buf = uv_buf_init((char *)buf_reserve(to, READ_BYTES), k->has_full_read ? 0 : READ_BYTES);
 }
 
 static void on_first_frame(struct client_conn *k, const Hf__NodeFrame *frame)
@@ -350,8 +351,8 @@ static const char *wants_tls(const struct client_conn *k)
 static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 {
     struct client_conn *k = stream->data;
-    (void)buf;
-    if (k->closed || n == 0)
+    k->has_full_read = n > 0 && (size_t)n == buf->len;
+    if (k->closed || n == 0 || (n == UV_ENOBUFS && buf->len == 0))
         return;
     k->config.handler->on_wake(k->config.arg);
     if (k->closed)

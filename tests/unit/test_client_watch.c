@@ -45,6 +45,29 @@ static void events_resume_without_loss_or_duplicates(void **state)
     harness_deinit(&h);
 }
 
+static void one_turn_reads_a_limited_amount(void **state)
+{
+    enum { N = 400, TURN_MAX = 66 }; /* 64 KiB of events with a path of 1000 bytes. */
+    struct harness h;
+    const char *const prefixes[] = {"", NULL};
+    char path[1001] = {0};
+    (void)state;
+    memset(path, 'a', sizeof path - 1);
+    harness_init(&h, 1);
+    harness_client_with(&h, 1, (struct client_config){.event_prefixes = prefixes});
+    RUN_UNTIL(&h, h.nodes[0].n_subscribes == 1);
+    harness_run_ms(&h, 10);
+    for (unsigned i = 1; i <= N; i++)
+        push_at(&h, i, path);
+    for (unsigned turn = 0; turn < N && h.n_events < N; turn++) {
+        unsigned before = h.n_events;
+        (void)uv_run(&h.loop, UV_RUN_ONCE);
+        assert_true(h.n_events - before <= TURN_MAX);
+    }
+    assert_int_equal(h.n_events, N);
+    harness_deinit(&h);
+}
+
 static struct {
     unsigned n;
     uint64_t version, index;
@@ -208,6 +231,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(events_resume_without_loss_or_duplicates),
+        cmocka_unit_test(one_turn_reads_a_limited_amount),
         cmocka_unit_test(prefixes_are_replaced_without_loss_or_duplicates),
         cmocka_unit_test(prefix_replacement_survives_a_reconnect),
         cmocka_unit_test(too_many_prefixes_change_nothing),
