@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from stalls_frame import HELD, QUEUE, WIDE, Call, Client, Row, batches, long_path, session, shared
-from stalls_wire import DAY_MS, FOREVER, acquire, command, execute, flags, lib, pack, wire
+from stalls_wire import DAY_MS, FOREVER, acquire, command, execute, flags, hold_all, lib, pack, wire
 
 ROWS: list[Row] = []
 BURST = 32
@@ -52,7 +52,8 @@ def write(path: str, size: int = 0) -> bytes:
 
 def fill_session(client: Client, c: Any, total: int) -> None:
     paths = [f"{client.name}/{i}" for i in share(client, total)]
-    execute(c, (acquire(*some, uid=3000 + i % 2) for i, some in enumerate(batches(paths))))
+    for user in range(2):
+        hold_all(c, paths[user::2], uid=3000 + user)
 
 
 TOO_LONG = long_path("long", 0) + "x"
@@ -157,13 +158,13 @@ def _(client: Client, c: Any) -> Iterator[Call]:
                               for i in range(8)), "queued")
 
 
-@row("release of 10,000 ranges in all", "release")
+@row("release of 10,000 ranges in all", "release", SESSION_LIMIT)
 def _(client: Client, c: Any) -> Iterator[Call]:
     execute(c, (acquire(client.name, kind=5, start=2 * i, end_inverted=FOREVER - 2 * i) for i in share(client, 10_000)))
     yield lambda: execute(c, [command("release", client.name, owner="owner", kind=5)])
 
 
-@row("release to 10,000 shared waiters in all", "release")
+@row("release to 10,000 shared waiters in all", "release", "waiters per cluster")
 def _(client: Client, c: Any) -> Iterator[Call]:
     execute(c, [acquire(client.name)])
     execute(c, (acquire(client.name, owner=str(i), mode=1, wait_ms=FOREVER) for i in share(client, 10_000)), "queued")

@@ -5,14 +5,15 @@ import functools
 import os
 import struct
 import subprocess
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-from stalls_wire import DAY_MS, FOREVER, acquire, command, execute, flags, lib, pack, wire
+from stalls_wire import DAY_MS, FOREVER, acquire, command, execute, flags, hold_all, lib, pack, pipeline, wire
 import gateway as gateway_module  # type: ignore[import]
 
 gateway: Any = gateway_module
+__all__ = ["DAY_MS", "lib", "pipeline", "wire"]  # Exported from stalls_wire, alongside the names below.
 
 HISTORY_MIB = 16
 
@@ -76,7 +77,7 @@ class Row:
 
 class Probe:
     """The results of stalls_probe.c for one daemon."""
-    FORMAT = struct.Struct("=QQ")
+    FORMAT = struct.Struct("=QQQ")
 
     def __init__(self, library: Path, name: str) -> None:
         self.file = library.with_name(f"{name}.turns")
@@ -89,9 +90,12 @@ class Probe:
         with self.file.open("r+b") as f:
             f.write(bytes(8))
 
+    def n_turns(self) -> int:
+        return int(self.FORMAT.unpack(self.file.read_bytes())[2])
+
     def longest_ms(self) -> float:
         """Return the longest turn since the reset; infinite if the daemon was replaced before its turn ended."""
-        turn_ns, n_loops = self.FORMAT.unpack(self.file.read_bytes())
+        turn_ns, n_loops, _ = self.FORMAT.unpack(self.file.read_bytes())
         lib.check(n_loops > 0, f"cannot measure {self.file.stem}: it must be linked to libuv dynamically")
         return float(turn_ns / 1e6 if n_loops == self.n_loops else "inf")
 
@@ -99,6 +103,17 @@ class Probe:
 def batches(paths: list[str]) -> list[list[str]]:
     """Divide paths into the largest groups that one ACQUIRE takes."""
     return [paths[at:at + 16] for at in range(0, len(paths), 16)]
+
+
+def lease(owner: str, uid: int = 0) -> dict[str, Any]:
+    """Return the numbered fields of an ACQUIRE of an exclusive lease that creates its parents."""
+    return {"f2": 1, "f7": owner, "f9": 2, "f13": DAY_MS, "f21": uid, "f23": 0o644}
+
+
+def commands(connection: Any, op: str, requests: Iterable[tuple[str, dict[str, Any]]]) -> list[Any]:
+    """Run execute() with a command for each path and its fields, which are numbered as in the test library."""
+    return execute(connection, (command(op, path) + b"".join(wire.field(int(f[1:]), value) for f, value in fields.items())
+                                for path, fields in requests))
 
 
 def long_path(directory: str, number: int) -> str:
@@ -114,10 +129,7 @@ def session(client: Client) -> Iterator[Any]:
         try:
             yield connection
         finally:
-            client.site.term()
-            with client.site.leader.connect() as closer:
-                closer.session_id, closer.seq = connection.session_id, connection.seq
-                execute(closer, [command("session-close")], "ok", "no_session")
+            execute(connection, [command("session-close")], "ok", "no_session")
 
 
 def shared(setup: Callable[[Client], Iterator[Any]]) -> Callable[[Client], contextlib.AbstractContextManager[Any]]:
@@ -165,7 +177,9 @@ class Site:
     def session(self) -> Any:
         """Return a new connection to the leader, with a session."""
         connection = self.leader.connect()
-        connection.open_session(DAY_MS)
+        connection.regain_leadership = self.term
+        opened = execute(connection, [command("session-open", ttl_ms=DAY_MS, host="bench")])
+        connection.session_id = wire.one(opened[0], 3)
         return connection
 
     def term(self) -> int:
@@ -180,21 +194,20 @@ class Site:
         return int(lib.wait_for(f"node {self.leader.id} to lead", 60, lead))
 
     @contextlib.contextmanager
-    def large_state(self) -> Iterator[None]:
+    def large_state(self, with_watchers: bool) -> Iterator[None]:
         scale = self.scale
         with contextlib.ExitStack() as stack:
             c = stack.enter_context(self.session())
             past = [os.path.join(PAST, *["p" * 250] * 3, str(i)) for i in range(scale.past_holds)]
             with self.session() as former:
-                execute(former, (acquire(*paths) for paths in batches(past)))
+                hold_all(former, past)
                 execute(former, [command("session-close")])
-            held = batches([f"{HELD}/{i // 1000}/{i}" for i in range(scale.holds)])
-            execute(c, (acquire(*paths, owner=f"owner-{i}", ttl_ms=DAY_MS, uid=2000) for i, paths in enumerate(held)))
+            hold_all(c, [f"{HELD}/{i // 1000}/{i}" for i in range(scale.holds)], owner="holder", ttl_ms=DAY_MS, uid=2000)
             execute(c, (command("write", f"{WIDE}/{i}", flags=flags("parents", "make"), note="text", uid=2000, perm=0o644)
                         for i in range(scale.names)))
             execute(c, [acquire(QUEUE, owner="holder", ttl_ms=DAY_MS)])
             execute(c, (acquire(QUEUE, owner=f"waiter-{i}", ttl_ms=DAY_MS, wait_ms=FOREVER, uid=2000)
                         for i in range(scale.waiters)), "queued")
-            for i in range(scale.watchers):
+            for i in range(scale.watchers if with_watchers else 0):
                 stack.enter_context(self.leader.connect()).request(5, pack("Subscribe", prefixes=f"{WATCHED}/{i}"))
             yield

@@ -78,7 +78,7 @@ def wait_in_queue(client: Client) -> list[tuple[bytes, int]]:
 
 def reboot(client: Client) -> list[tuple[bytes, int]]:
     machine = {"id": OWNER, "group": client.name}
-    return [post(route, client_params=machine, more=[{}] * 16000) for route in ("pre_reboot", "steady_state")]
+    return [post(route, client_params=machine, more=["x" * 56] * 1000) for route in ("pre_reboot", "steady_state")]
 
 
 def terraform(client: Client) -> list[tuple[bytes, int]]:
@@ -138,7 +138,8 @@ def filled(begin: str, item: str, end: str) -> bytes:
 
 
 OBJECTS = filled("[", "{},", "0]")
-PATTERNS = {"numbers": filled("[", "0.1,", "0]"), "escapes": filled('["', "\\u00e9", '"]'),
+PATTERNS = {"1024 values": ("{" + ",".join(f'"{i:054}":0.1' for i in range(1023)) + "}").encode(),
+            "numbers": filled("[", "0.1,", "0]"), "escapes": filled('["', "\\u00e9", '"]'),
             "nesting": filled("", "[", ""), "line ends": filled("", "\r\n", ""),
             "members": ("{" + ",".join(f'"{i}":0' for i in range(7400)) + "}").encode()}
 

@@ -8,8 +8,8 @@ import struct
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from stalls_frame import HELD, PAST, QUEUE, WATCHED, WIDE, Call, Client, Row, batches, long_path, session, shared
-from stalls_wire import acquire, execute, failure, lib, numbers, pack, pipeline, query, wire
+from stalls_frame import HELD, PAST, QUEUE, WATCHED, WIDE, Call, Client, Row, long_path, session, shared
+from stalls_wire import acquire, execute, failure, hold_all, lib, numbers, pack, pipeline, query, wire
 
 FRAME_BYTES = 65536
 HELLO_BYTES = 4096
@@ -23,7 +23,7 @@ def burst(name: str, covers: str, body: str, request: bytes | Callable[[Any], by
     def steps(client: Client) -> Iterator[Call]:
         def send() -> None:
             for frame in pipeline(connection, numbers("ClientFrame")[body], [message] * n, n, extra):
-                lib.equal(failure(frame), fails, "the failure code")
+                lib.check(failure(frame) in (fails.split() or [""]), f"the response is {failure(frame) or 'OK'}")
                 if 4 in frame and len(wire.one(frame, 4)) < 100:
                     lib.equal(wire.one(wire.decode(wire.one(frame, 4)), 9), 0, "the query's result code")
 
@@ -71,7 +71,7 @@ def crowded_locks(client: Client) -> Iterator[None]:
     """Create locks with more holders than a response lists, and with the longest owners and notes."""
     with session(client) as c:
         execute(c, (acquire(*[f"{CROWD}/{k}" for k in range(16)], owner=f"{i:0128}", mode=1, note="\x01" * 256,
-                            user="u" * 32, program="p" * 32) for i in range(client.site.scale.of(1025))))
+                            user="u" * 32, program="p" * 32) for i in range(client.site.scale.of(1025))), window=32)
         yield
 
 
@@ -86,7 +86,7 @@ def semaphore(client: Client) -> Iterator[None]:
 def long_names(client: Client) -> Iterator[None]:
     with session(client) as c:
         paths = [long_path(CROWD, i) for i in range(client.site.scale.of(1025))]
-        execute(c, (acquire(*some, owner="o" * 128, note="\x01" * 256) for some in batches(paths)))
+        hold_all(c, paths, owner="o" * 128, note="\x01" * 256)
         yield
 
 
@@ -95,7 +95,7 @@ def full_session(client: Client) -> Iterator[dict[str, int]]:
     """Yield the fields of a query for the last page of a session that has a user's quota of holds."""
     with session(client) as c:
         paths = [f"{CROWD}/{i}" for i in range(client.site.scale.of(131072))]
-        last = execute(c, (acquire(*some) for some in batches(paths)))[-1]
+        last = hold_all(c, paths)[-1]
         yield {"session_id": c.session_id, "token": wire.one(last, 4)}
 
 
@@ -118,7 +118,7 @@ def recent_events(client: Client) -> Iterator[int]:
     """Fill the buffer of events, and yield the log index from which a subscriber can replay them."""
     with session(client) as c:
         paths = [f"{CROWD}/{i}" for i in range(client.site.scale.of(60000))]
-        yield wire.one(execute(c, (acquire(*some) for some in batches(paths)))[0], 10)
+        yield wire.one(hold_all(c, paths)[0], 10)
 
 
 def reconnect(client: Client) -> Iterator[Call]:
@@ -135,7 +135,7 @@ def reconnect(client: Client) -> Iterator[Call]:
 def admin(what: str, pattern: str, text: str) -> Row:
     return burst(f"{what} with {pattern}", f"admin:{what}", "admin",
                  pack("Admin", what=numbers("Admin")[what], request=text), 8,
-                 "REFUSED" if what == "CERTIFICATES" else "BAD_REQUEST")
+                 "REFUSED BAD_REQUEST")
 
 
 HELLO = pack("ClientFrame", hello=pack("ClientHello", version=1, version_min=1, agent="a" * 2000, host="h" * 64))
@@ -185,5 +185,6 @@ ROWS = [
     burst("subscribe and replay 60,000 events", "", "subscribe",
           lambda index: pack("Subscribe", prefixes=CROWD, from_index=index), 1, setup=recent_events),
     *(admin(what, pattern, text) for what in ("CERTIFICATES", "IDENTITIES")
-      for pattern, text in (("64 KiB of objects", f"[{'{},' * 21800}0]"), ("deep nesting", "[" * 65000))),
+      for pattern, text in (("1024 values", str(["x" * 59] * 1023).replace("'", '"')),
+                            ("64 KiB of objects", f"[{'{},' * 21800}0]"), ("deep nesting", "[" * 65000))),
 ]

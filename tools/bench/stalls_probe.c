@@ -14,6 +14,7 @@
 struct probe_results {
     uint64_t turn_max_ns; /* CPU time of the longest turn. */
     uint64_t n_loops;     /* Grows when a mount replaces its daemon. */
+    uint64_t n_turns;
 };
 
 static volatile struct probe_results *results;
@@ -30,6 +31,7 @@ static void on_turn(uv_prepare_t *handle)
     if (turn_from_ns != 0 && now_ns - turn_from_ns > results->turn_max_ns)
         results->turn_max_ns = now_ns - turn_from_ns;
     turn_from_ns = now_ns;
+    results->n_turns++;
 }
 
 static void map_results(const char *path)

@@ -16,7 +16,8 @@ wire: Any = wire_module
 SOURCES = Path(__file__).resolve().parents[2] / "raftstore"
 DAY_MS = 86_400_000
 FOREVER = 2**64 - 1
-BUSY_ROUNDS_MAX = 1000
+ATTEMPTS_MAX = 1000
+ELECTIONS_MAX = 10
 
 
 @functools.cache
@@ -80,25 +81,39 @@ def failure(frame: Any) -> str:
     return str(wire.Failure(wire.one(frame, 6)).code) if 6 in frame else ""
 
 
-def execute(connection: Any, commands: Iterable[bytes], *codes: str) -> list[Any]:
-    """Send commands in the connection's session without waiting for each, and return their decoded Results.
+def execute(connection: Any, commands: Iterable[bytes], *codes: str, window: int = 512) -> list[Any]:
+    """Send commands in the session of a connection from Site.session(), and return their decoded Results.
 
-    Each result must be one of `codes`, by default "ok".  Commands that the node rejects as busy are sent again.
+    Each result must be one of `codes`, by default "ok".  Commands are retried if the node is busy or has lost its
+    leadership, so they may be reordered.
     """
     bodies = list(commands)
-    results: dict[int, Any] = {}
-    for _ in range(BUSY_ROUNDS_MAX):
-        pending = [i for i in range(len(bodies)) if i not in results]
-        if not pending:
-            return [results[i] for i in range(len(bodies))]
-        session, first = wire.field(3, connection.session_id), connection.seq + 1
+    results = []
+    terms = set()
+    for at in range(0, len(bodies), window):
+        acknowledged = connection.seq
+        session = pack("Command", session_id=connection.session_id, ack_seq=acknowledged)
+        pending = dict(enumerate(bodies[at:at + window], acknowledged + 1))
         connection.seq += len(pending)
-        frames = pipeline(connection, 3, (bodies[i] + session + wire.field(4, seq) + wire.field(5, seq - 1)
-                                          for seq, i in enumerate(pending, first)))
-        for i, frame in zip(pending, frames):
-            if failure(frame) != "BUSY":
-                lib.equal(failure(frame), "", f"the failure of command {bodies[i][1]}")
-                results[i] = wire.decode(wire.one(frame, 3))
-                code = wire.one(results[i], 1)
-                lib.check(code in map(constant, codes or ["ok"]), f"command {bodies[i][1]} has the result {code}")
-    raise lib.Failed(f"the node was still busy after {BUSY_ROUNDS_MAX} attempts")
+        done = {}
+        for _ in range(ATTEMPTS_MAX):
+            frames = pipeline(connection, 3, (body + session + wire.field(4, seq) for seq, body in pending.items()))
+            for seq, frame in zip(list(pending), frames):
+                if failure(frame) not in ("BUSY", "NOT_LEADER", "UNKNOWN"):
+                    op = pending.pop(seq)[1]
+                    lib.equal(failure(frame), "", f"the failure of command {op}")
+                    done[seq] = wire.decode(wire.one(frame, 3))
+                    code = wire.one(done[seq], 1)
+                    lib.check(code in map(constant, codes or ["ok"]), f"command {op} has the result {code}")
+            if not pending:
+                break
+            terms.add(connection.regain_leadership())
+            lib.check(len(terms) <= ELECTIONS_MAX, f"the commands were interrupted by {ELECTIONS_MAX} elections")
+        lib.check(not pending, f"the node still rejects a command after {ATTEMPTS_MAX} attempts")
+        results += [done[seq] for seq in sorted(done)]
+    return results
+
+
+def hold_all(connection: Any, paths: list[str], **fields: Any) -> list[Any]:
+    """Acquire many paths with few commands, in bursts that are too small to stall a node, and return the Results."""
+    return execute(connection, (acquire(*paths[at:at + 16], **fields) for at in range(0, len(paths), 16)), window=32)
