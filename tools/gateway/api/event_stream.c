@@ -24,6 +24,7 @@
 /* Maximum number of events buffered for a stream while the lock's current state is being
  * queried. */
 #define HELD_BACK_MAX  1024u
+#define WAKES_MAX      128u /* Streams that resume sending in one turn of the event loop. */
 #define STATE_RETRY_NS NS_PER_S
 #define CHECK_NS       NS_PER_S /* Interval between checks of the contact with the cluster. */
 /* Open streams end after this many consecutive checks have found the cluster lost. */
@@ -33,7 +34,8 @@
 #define LEADERLESS_CHECKS 10u
 
 struct stream {
-    TAILQ_ENTRY(stream) link; /* In topic.streams. */
+    TAILQ_ENTRY(stream) link;     /* In topic.streams. */
+    TAILQ_ENTRY(stream) due_link; /* In streams.due while `is_due`. */
     struct topic *topic;
     struct http_request *request; /* NULL if the stream has ended but is not yet freed. */
     struct buf out;               /* Unsent output. */
@@ -47,6 +49,7 @@ struct stream {
     bool again;
     bool ending; /* End the stream after sending `out`. */
     bool idle;   /* The connection is suspended because there is nothing to send. */
+    bool is_due; /* The connection is idle, and waits for its turn to send new output. */
     /* libmicrohttpd has finished with the response and no longer refers to this stream. */
     bool reader_freed;
     struct boot_timer retry;
@@ -81,6 +84,8 @@ struct streams {
     uint64_t version;
     /* Version of the latest event subscription that the cluster has confirmed. */
     uint64_t active_version;
+    struct stream_list due;
+    struct boot_timer next_turn; /* Armed while `due` is not empty. */
     struct boot_timer heartbeat;
     struct boot_timer check; /* Runs while `client` exists. */
     unsigned n_lost_checks, n_leaderless_checks;
@@ -95,12 +100,41 @@ struct streams {
 
 /* ---- Sending --------------------------------------------------------------------------- */
 
+static void clear_due(struct stream *s)
+{
+    if (s->is_due)
+        TAILQ_REMOVE(&s->topic->streams->due, s, due_link);
+    s->is_due = false;
+}
+
 static void wake(struct stream *s)
 {
     if (!s->idle)
         return;
+    clear_due(s);
     s->idle = false;
     conn_resume(s->request->conn);
+}
+
+/* Each stream that resumes costs system calls, and one event can be for thousands of streams. */
+static void on_next_turn(struct boot_timer *timer)
+{
+    struct streams *ss = timer->arg;
+    for (unsigned i = 0; i < WAKES_MAX && !TAILQ_EMPTY(&ss->due); i++)
+        wake(TAILQ_FIRST(&ss->due));
+    if (!TAILQ_EMPTY(&ss->due))
+        boot_timer_set(&ss->gw->timers, timer, clock_boot_ns(clock_system()));
+}
+
+static void wake_soon(struct stream *s)
+{
+    struct streams *ss = s->topic->streams;
+    if (!s->idle || s->is_due)
+        return;
+    if (TAILQ_EMPTY(&ss->due))
+        boot_timer_set(&ss->gw->timers, &ss->next_turn, clock_boot_ns(clock_system()));
+    s->is_due = true;
+    TAILQ_INSERT_TAIL(&ss->due, s, due_link);
 }
 
 /* End the stream after its buffered output is sent. */
@@ -121,7 +155,7 @@ static void send_text(struct stream *s, struct bytes text)
         s->ending = true;
         conn_shut(s->request->conn);
     }
-    wake(s);
+    wake_soon(s);
 }
 
 /* Append a server-sent event.  `data` is a JSON object without newlines. */
@@ -303,6 +337,7 @@ static void stream_end(struct stream *s)
     if (s->request == NULL)
         return;
     struct streams *ss = t->streams;
+    clear_due(s);
     s->request = NULL;
     ss->n--;
     ss->gw->metrics->streams = ss->n;
@@ -726,6 +761,8 @@ struct streams *event_streams_new(struct gateway *gw)
 {
     struct streams *ss = xcalloc(1, sizeof *ss);
     ss->gw = gw;
+    TAILQ_INIT(&ss->due);
+    ss->next_turn = (struct boot_timer){.cb = on_next_turn, .arg = ss};
     ss->heartbeat = (struct boot_timer){.cb = on_heartbeat, .arg = ss};
     ss->check = (struct boot_timer){.cb = on_check, .arg = ss};
     ss->cluster = (struct cluster_watch){.gw = gw, .publish = on_cluster, .arg = ss};
@@ -751,6 +788,7 @@ void event_streams_set_tls(struct streams *ss)
 void event_streams_close(struct streams *ss, void (*cb)(void *arg), void *arg)
 {
     assert(ss->n == 0);
+    boot_timer_stop(&ss->gw->timers, &ss->next_turn);
     close_client(ss);
     ss->on_closed = cb;
     ss->arg = arg;

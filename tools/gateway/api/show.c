@@ -11,6 +11,7 @@
 #include "tools/gateway/codec/query_string.h"
 #include "tools/gateway/http/auth.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -160,8 +161,12 @@ struct show {
     /* If the lock is free but a file is stored under its name, that file as JSON; otherwise
      * empty. */
     struct buf file;
+    size_t sent_bytes;    /* Size of the responses from the current query. */
     const Hf__Node *node; /* While the requests get their responses: the lock, or NULL. */
 };
+
+/* Once the responses from one query reach this size, the remaining requests get another query. */
+#define SHARED_BYTES_MAX (256u * 1024u)
 
 struct viewer {
     TAILQ_ENTRY(viewer) link;
@@ -178,7 +183,7 @@ static void on_gone(struct http_request *request)
  * its path, because clients interpret 200 as held.
  *
  * @blocker: another held lock that conflicts with this one, or empty. */
-static void respond_free(const struct show *s, struct http_request *request, struct bytes blocker)
+static void respond_free(struct show *s, struct http_request *request, struct bytes blocker)
 {
     struct buf o =
         problem_begin(&PROBLEM_FREE, "%s",
@@ -191,6 +196,7 @@ static void respond_free(const struct show *s, struct http_request *request, str
         json_add_u64(&o, "waiters", s->node->waiters_total);
         add_queue(&o, request, s->node);
     }
+    s->sent_bytes += o.size;
     problem_respond_json(request, &PROBLEM_FREE, &o);
 }
 
@@ -249,7 +255,7 @@ static void respond_all_free(struct show *s, const Hf__QueryReply *q)
         show_file(&s->file, file, true);
         json_close(&s->file, '}');
     }
-    while ((request = take_viewer(s)) != NULL)
+    while (s->sent_bytes < SHARED_BYTES_MAX && (request = take_viewer(s)) != NULL)
         respond_free(s, request, blocker != NULL ? pack_bytes(blocker->path) : bytes_of(NULL, 0));
 }
 
@@ -262,13 +268,13 @@ static void add_may_break(struct buf *o, bool gateway_allows, bool nodes_allow)
         json_add_text(o, "break_denied_by", "nodes");
 }
 
-/* Respond to all requests that the lock is held, and free the query.
+/* Respond to all requests that the lock is held.
  *
  * @nodes_allow_break: false if the nodes would reject a break from this gateway. */
 static void respond_all_held(struct show *s, bool nodes_allow_break)
 {
     struct http_request *request;
-    while ((request = take_viewer(s)) != NULL) {
+    while (s->sent_bytes < SHARED_BYTES_MAX && (request = take_viewer(s)) != NULL) {
         struct buf o = BUF_INIT;
         (void)buf_reserve(&o, s->held.size + 1);
         buf_add(&o, s->held.data, s->held.size);
@@ -277,9 +283,24 @@ static void respond_all_held(struct show *s, bool nodes_allow_break)
             add_may_break(&o, auth_permits(request, POLICY_BREAK, buf_bytes(&s->path)),
                           nodes_allow_break);
         }
+        s->sent_bytes += o.size;
         request_respond_json(request, 200, &o);
     }
-    show_free(s);
+}
+
+static void on_shown(void *arg, const struct client_reply *reply);
+
+/* Send another query for the remaining requests.
+ * Return: 0, -ENOENT if no request remains, or an error of query_lock(). */
+static int query_again(struct show *s)
+{
+    const struct viewer *v = TAILQ_FIRST(&s->viewers);
+    while (v != NULL && v->request == NULL)
+        v = TAILQ_NEXT(v, link);
+    s->sent_bytes = 0;
+    buf_deinit(&s->file);
+    buf_deinit(&s->held);
+    return v != NULL ? query_lock(v->request, buf_bytes(&s->path), on_shown, s) : -ENOENT;
 }
 
 static void on_shown(void *arg, const struct client_reply *reply)
@@ -288,16 +309,18 @@ static void on_shown(void *arg, const struct client_reply *reply)
     struct http_request *request;
     const Hf__Node *n = reply->status == 0 ? reply_lock(reply) : NULL;
     s->node = reply->status == 0 && reply->query->n_nodes == 1 ? reply->query->nodes[0] : NULL;
+    clear_slot(s);
     if (n != NULL) {
-        clear_slot(s);
         set_held(s, n);
         respond_all_held(s, !reply->query->break_denied);
-        return;
-    }
-    if (reply->status == 0)
+    } else if (reply->status == 0) {
         respond_all_free(s, reply->query);
+    }
+    int rv = reply->status == 0 ? query_again(s) : reply->status;
+    if (rv == 0)
+        return;
     while ((request = take_viewer(s)) != NULL)
-        problem_respond_errno(request, reply->status);
+        problem_respond_errno(request, rv);
     show_free(s);
 }
 

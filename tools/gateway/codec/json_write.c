@@ -93,11 +93,12 @@ static bool is_escaped(uint8_t c)
 static void add_escaped(struct buf *out, uint8_t c)
 {
     static const char plain[] = "\"\\\b\f\n\r\t", letters[] = "\"\\bfnrt";
+    static const char hex[] = "0123456789ABCDEF";
     const char *at = c != '\0' ? strchr(plain, c) : NULL;
     if (at != NULL)
         buf_add(out, (const char[]){'\\', letters[at - plain]}, 2);
     else
-        buf_printf(out, "\\u%04X", c);
+        buf_add(out, (const char[]){'\\', 'u', '0', '0', hex[c >> 4], hex[c & 15]}, 6);
 }
 
 /* Append an escaped string.  Returns false on invalid UTF-8, leaving partial output in `out`. */

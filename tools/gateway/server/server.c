@@ -22,6 +22,9 @@
 /* Maximum MHD_run() calls to empty the listen backlog at shutdown; each accepts several
  * connections. */
 #define ACCEPT_TURNS_MAX 1024u
+/* A larger body takes long to parse, so its request waits in a queue that advances by one request in
+ * each MHD_run(). */
+#define SMALL_BODY_BYTES_MAX 4096u
 /* Memory per open connection for request and response headers.  Fits a 20 KiB access token plus the
  * headers that browsers and proxies add. */
 #define CONNECTION_MEMORY ((size_t)32768)
@@ -40,6 +43,7 @@ struct server {
     struct conns conns;
     struct http_loop http;
     uv_timer_t sweep;
+    TAILQ_HEAD(, http_request) large; /* Requests with a large body, whose handlers have not run. */
     int fd; /* Listening socket, owned by libmicrohttpd once it has started. */
     char address[300];
     unsigned n_open; /* Handles (HTTP loop and timer) that have not finished closing. */
@@ -175,12 +179,22 @@ static enum MHD_Result on_head(struct http_request *request,
     return wrong != NULL || refuse_body(request) ? queue(request) : MHD_YES;
 }
 
+static void dequeue_large(struct http_request *request)
+{
+    TAILQ_REMOVE(&request->gw->server->large, request, large_link);
+    request->on_gone = NULL;
+}
+
 static enum MHD_Result on_end(struct http_request *request)
 {
     conn_phase(request->conn, PHASE_WORKING);
     request->state = REQUEST_STATE_RUNNING;
-    if (request->response == NULL)
+    if (request->response == NULL && request->body.size > SMALL_BODY_BYTES_MAX) {
+        TAILQ_INSERT_TAIL(&request->gw->server->large, request, large_link);
+        request->on_gone = dequeue_large;
+    } else if (request->response == NULL) {
         router_run(request);
+    }
     if (request->response != NULL)
         return queue(request);
     request->state = REQUEST_STATE_PARKED;
@@ -269,6 +283,13 @@ static void on_work(void *arg)
 static void on_ran(void *arg)
 {
     struct server *s = arg;
+    struct http_request *request = TAILQ_FIRST(&s->large);
+    /* The handler belongs to this run, so that no later request shares its query (api/show.c). */
+    if (request != NULL) {
+        dequeue_large(request);
+        router_run(request);
+        http_loop_due(&s->http);
+    }
     s->gw->n_runs++;
     conns_ran(&s->conns);
 }
@@ -347,6 +368,7 @@ int server_new(struct gateway *gw, struct server **ret, char **ret_message)
     struct server *s = xcalloc(1, sizeof *s);
     s->gw = gw;
     s->fd = -1;
+    TAILQ_INIT(&s->large);
     conns_init(&s->conns, gw->loop, gw->metrics, connections_max(o->connections_max),
                o->idle_timeout_ms);
     s->conns.tls = o->tls_cert != NULL;

@@ -1,0 +1,101 @@
+#!/usr/bin/python3
+"""A gateway divides large bodies, large responses and events for many streams into several turns of its event loop."""
+# seconds: 15
+# sanitized: no
+import contextlib
+import json
+import os
+import resource
+import sys
+
+E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+sys.path[:0] = [E2E, os.path.join(E2E, "lib"), os.path.join(E2E, "../../tools/bench")]
+from cluster import check, equal, run_case  # noqa: E402
+from gateway import problem, read_answer  # noqa: E402
+from stalls_frame import SMALL, Site  # noqa: E402
+from stalls_gateway import encode, open_stream, read_until  # noqa: E402
+from stalls_wire import acquire, execute  # noqa: E402
+
+
+@contextlib.contextmanager
+def at_least_turns(site, n, what):
+    before = site.probes["gateway"][0].n_turns()
+    yield
+    n_turns = site.probes["gateway"][0].n_turns() - before
+    check(n_turns >= n, f"{what} took {n_turns} turns, fewer than {n}")
+
+
+@contextlib.contextmanager
+def arriving_together(g, requests):
+    """Yield a connection for each request, all of which the gateway finds readable in one turn."""
+    with contextlib.ExitStack() as stack:
+        connections = [stack.enter_context(g.socket()) for _ in requests]
+        g.wait_input_read()
+        g.process.stop()
+        for connection, request in zip(connections, requests):
+            connection.sendall(request)
+        yield connections
+
+
+def responses(g, connections):
+    g.process.cont()
+    return [read_answer(connection) for connection in connections]
+
+
+def large_acquire(name):
+    return encode("POST /locks/acquire", json.dumps({"lock_id": name, "owner_id": "o", "ttl": 600}).encode().ljust(5000))
+
+
+def large_bodies_are_parsed_in_separate_turns(site):
+    with arriving_together(site.gateway, [encode("POST /locks/acquire", b"{}".ljust(5000))] * 120) as connections:
+        with at_least_turns(site, 39, "120 large bodies"):
+            equal({r.status for r in responses(site.gateway, connections)}, {400}, "the statuses")
+
+
+def large_bodies_are_served_after_other_clients_have_left(site):
+    with arriving_together(site.gateway, [large_acquire(f"large-{i}") for i in range(40)]) as connections:
+        for connection in connections[::2]:
+            connection.close()
+        equal({r.status for r in responses(site.gateway, connections[1::2])}, {200}, "the statuses")
+
+
+def body_with_too_many_values_is_rejected(site):
+    detail = problem(site.gateway.post("acquire", {"lock_id": [0] * 1024}), 400, "bad-request", "1026 values")["detail"]
+    check("1024" in detail, f"the error does not name the limit: {detail}")
+
+
+def large_responses_share_no_query(site):
+    with site.session() as c:
+        execute(c, (acquire("crowd", owner=str(i), mode=1, note="n" * 256) for i in range(1000)))
+    n_reads = site.leader.wait_ready()["reads"]
+    with arriving_together(site.gateway, [encode("GET /locks/crowd")] * 8) as connections:
+        equal([len(r.json["holds"]) for r in responses(site.gateway, connections)], [1000] * 8, "the listed holds")
+    check(site.leader.wait_ready()["reads"] >= n_reads + 8, "large responses were built from one query")
+
+
+def event_for_many_streams_is_sent_over_several_turns(site):
+    with contextlib.ExitStack() as stack, site.session() as c:
+        connections = []
+        for _ in range(3000):
+            connections.append(stack.enter_context(site.gateway.socket()))
+            open_stream(connections[-1], "/locks/popular/events")
+        with at_least_turns(site, 3000 // 128, "an event for 3000 streams"):
+            execute(c, [acquire("popular/job")])
+            for connection in connections:
+                read_until(connection, b"popular/job")
+        execute(c, [acquire("popular/next")])  # The streams close while they wait for their turns.
+    equal(site.gateway.get("/healthz").status, 200, "the status after the streams have closed")
+
+
+def main(t):
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    site = Site(t, SMALL, 1)
+    large_bodies_are_parsed_in_separate_turns(site)
+    large_bodies_are_served_after_other_clients_have_left(site)
+    body_with_too_many_values_is_rejected(site)
+    large_responses_share_no_query(site)
+    event_for_many_streams_is_sent_over_several_turns(site)
+
+
+if __name__ == "__main__":
+    run_case(main)
