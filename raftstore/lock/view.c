@@ -111,6 +111,14 @@ struct lock_node_view lock_lookup(const struct lock_table *t, struct bytes path)
     return n == NULL ? (struct lock_node_view){.path = path} : view_node(n, path);
 }
 
+bool lock_node_is_reachable(const struct lock_node_view *node)
+{
+    const struct path_node *n = node->opaque;
+    while (n != NULL && n->parent != NULL && (n->parent->directory->perm & 01u) != 0)
+        n = n->parent;
+    return n != NULL && n->parent == NULL;
+}
+
 /* Return the lock node that a view describes; for a directory, the lock on the directory's path. */
 static const struct path_node *lock_of(const struct lock_node_view *node)
 {

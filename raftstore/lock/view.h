@@ -227,6 +227,9 @@ bool lock_find_session(const struct lock_table *t,
  * because such a retry reveals the current holders of the paths that it names. */
 bool lock_is_repeated(const struct lock_table *t, uint64_t session_id, uint64_t seq);
 
+/* Return true if other users may search the root and every other directory above an existing node. */
+bool lock_node_is_reachable(const struct lock_node_view *node);
+
 /* Estimate the work of applying a command to the present table, from 1 to LOCK_WORK_MAX.  A unit is
  * about the work of one effect.  The command may be invalid.  The estimate only decides how commands
  * are batched, and never affects a result. */

@@ -6,18 +6,6 @@
 
 #include <sys/stat.h>
 
-/* Return true if other users may search the root and every other directory above `path`. */
-static bool is_reachable(const struct lock_table *table, struct bytes path)
-{
-    const char *text = path.data;
-    for (size_t size = 0; size < path.size; size++) {
-        if ((size == 0 || text[size] == '/') &&
-            (lock_lookup(table, bytes_of(text, size)).perm & S_IXOTH) == 0)
-            return false;
-    }
-    return !lock_path_is_removed(path);
-}
-
 static bool take_first_mode(void *arg, const struct lock_hold_view *hold)
 {
     *(uint32_t *)arg = hold->holder.perm;
@@ -33,7 +21,8 @@ static void filter_node(const struct lock_table *table, Hf__Node *node)
     uint32_t perm = has_file ? view.file.perm : view.perm;
     if (!has_file && view.type == LOCK_NODE_LOCK)
         lock_node_holds(table, &view, take_first_mode, &perm);
-    bool is_public = (perm & S_IROTH) != 0 && is_reachable(table, path);
+    bool is_public =
+        (perm & S_IROTH) != 0 && !lock_path_is_removed(path) && lock_node_is_reachable(&view);
     if (!is_public && node->file != NULL)
         node->file->text.len = 0;
     for (size_t i = 0; i < node->n_holds && !is_public; i++)
