@@ -40,10 +40,10 @@ static void test_objects_and_arrays_are_written(void **state)
         json_close(&o, '}');
     }
     json_close(&o, ']');
-    json_add_list(&o, "none", bytes_of(list.data, list.size));
+    json_move_list(&o, "none", &list);
     json_add_raw(&list, NULL, bytes_str("{}"));
     json_add_u64(&list, NULL, UINT64_MAX);
-    json_add_list(&o, "two", bytes_of(list.data, list.size));
+    json_move_list(&o, "two", &list);
     json_open_object(&o, "object");
     json_close(&o, '}');
     json_add_text(&o, "last", "{");

@@ -59,6 +59,14 @@ def large_bodies_are_served_after_other_clients_have_left(site):
         equal({r.status for r in responses(site.gateway, connections[1::2])}, {200}, "the statuses")
 
 
+def tiny_chunks_are_parsed_one_buffer_in_a_turn(site):
+    request = (b"POST /locks/acquire HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n"
+               + b"1\r\n \r\n" * 65536 + b"0\r\n\r\n")
+    with arriving_together(site.gateway, [request]) as connections:
+        with at_least_turns(site, len(request) // 32768, "a body in chunks of one byte"):
+            equal(responses(site.gateway, connections)[0].status, 400, "the status")
+
+
 def body_with_too_many_values_is_rejected(site):
     detail = problem(site.gateway.post("acquire", {"lock_id": [0] * 1024}), 400, "bad-request", "1026 values")["detail"]
     check("1024" in detail, f"the error does not name the limit: {detail}")
@@ -92,6 +100,7 @@ def main(t):
     site = Site(t, SMALL, 1)
     large_bodies_are_parsed_in_separate_turns(site)
     large_bodies_are_served_after_other_clients_have_left(site)
+    tiny_chunks_are_parsed_one_buffer_in_a_turn(site)
     body_with_too_many_values_is_rejected(site)
     large_responses_share_no_query(site)
     event_for_many_streams_is_sent_over_several_turns(site)

@@ -102,7 +102,7 @@ static void respond_broken(struct break_op *b)
     json_add_bool(&o, "broken", true);
     json_add_u64(&o, "n_broken", b->n_broken);
     if (auth_can_see(b->request, buf_bytes(&b->path)))
-        json_add_list(&o, "holds", buf_bytes(&b->broken));
+        json_move_list(&o, "holds", &b->broken);
     request_respond_json(b->request, 200, &o);
 }
 
@@ -221,6 +221,7 @@ static void on_result(void *arg, const struct client_result *r)
         b->code = r->result->code;
         b->n_ended += b->code == LOCK_NOT_HELD || b->code == LOCK_NOT_OWNER;
     }
+    buf_deinit(&t->shown);
     send_batch(b);
 }
 

@@ -64,11 +64,11 @@ static int query_page(struct list *l)
 static void respond_list(struct list *l, bool more)
 {
     struct buf cursor = BUF_INIT, o = json_begin();
-    json_add_list(&o, "locks", buf_bytes(&l->locks));
+    json_move_list(&o, "locks", &l->locks);
     if (l->query.files)
-        json_add_list(&o, "files", buf_bytes(&l->files));
+        json_move_list(&o, "files", &l->files);
     if (l->query.blocked)
-        json_add_list(&o, "blocked", buf_bytes(&l->blocked));
+        json_move_list(&o, "blocked", &l->blocked);
     if (more) {
         cursor_write(buf_bytes(&l->shown), &cursor);
         json_add_bytes(&o, "cursor", buf_bytes(&cursor));

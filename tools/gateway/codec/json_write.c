@@ -56,10 +56,16 @@ void json_add_raw(struct buf *out, const char *name, struct bytes json)
     buf_add(out, json.data, json.size);
 }
 
-void json_add_list(struct buf *out, const char *name, struct bytes elements)
+void json_move_list(struct buf *out, const char *name, struct buf *elements)
 {
     json_open_list(out, name);
-    buf_add(out, elements.data, elements.size);
+    (void)buf_reserve(elements, out->size);
+    memmove(elements->data + out->size, elements->data, elements->size);
+    memcpy(elements->data, out->data, out->size);
+    elements->size += out->size;
+    buf_deinit(out);
+    *out = *elements;
+    *elements = BUF_INIT;
     json_close(out, ']');
 }
 

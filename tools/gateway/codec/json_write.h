@@ -44,7 +44,8 @@ void json_add_deadline(struct buf *out, const char *name, uint64_t boot_ns);
 /* Add a value that is already serialized as JSON. */
 void json_add_raw(struct buf *out, const char *name, struct bytes json);
 
-/* Add an array whose elements were serialized into a separate buffer. */
-void json_add_list(struct buf *out, const char *name, struct bytes elements);
+/* Add an array whose elements were serialized into a separate buffer, and take over that buffer.  For
+ * a list of megabytes, this avoids the page faults of a copy. */
+void json_move_list(struct buf *out, const char *name, struct buf *elements);
 
 #endif

@@ -211,8 +211,8 @@ static enum MHD_Result on_request(void *cls,
                                   size_t *size,
                                   void **context)
 {
+    struct server *s = cls;
     struct http_request *request = *context;
-    (void)cls;
     /* The router parses the raw request->uri instead of `url`, to distinguish an escaped slash from
      * a path separator. */
     (void)url;
@@ -222,6 +222,7 @@ static enum MHD_Result on_request(void *cls,
     case REQUEST_STATE_BODY:
         if (*size == 0)
             return on_end(request);
+        s->http.n_pieces++;
         request_add_body(request, data, *size);
         *size = 0;
         return request->body_bytes <= REQUEST_DISCARD_MAX ? MHD_YES : MHD_NO;
