@@ -235,7 +235,8 @@ def rename_row(n_leases: int, *codes: str) -> None:
         there_and_back = [command("rename", *pair, flags=flags("file")) for pair in (names, names[::-1])]
         # A rename that the node rejects as busy makes the next one miss its source.
         yield lambda: execute(c, there_and_back * 4, *codes)
-        execute(c, (command("release", f"{client.name}/0", token=wire.one(r, 4), flags=flags("anywhere")) for r in held))
+        execute(c, (command("release", f"{client.name}/0", token=wire.one(r, 4), flags=flags("anywhere"))
+                    for r in held))
 
 
 rename_row(1024, "ok", "not_found")

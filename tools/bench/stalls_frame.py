@@ -112,7 +112,7 @@ def lease(owner: str, uid: int = 0) -> dict[str, Any]:
 
 def commands(connection: Any, op: str, requests: Iterable[tuple[str, dict[str, Any]]]) -> list[Any]:
     """Run execute() with a command for each path and its fields, which are numbered as in the test library."""
-    return execute(connection, (command(op, path) + b"".join(wire.field(int(f[1:]), value) for f, value in fields.items())
+    return execute(connection, (command(op, path) + b"".join(wire.field(int(f[1:]), v) for f, v in fields.items())
                                 for path, fields in requests))
 
 
@@ -202,8 +202,9 @@ class Site:
             with self.session() as former:
                 hold_all(former, past)
                 execute(former, [command("session-close")])
-            hold_all(c, [f"{HELD}/{i // 1000}/{i}" for i in range(scale.holds)], owner="holder", ttl_ms=DAY_MS, uid=2000)
-            execute(c, (command("write", f"{WIDE}/{i}", flags=flags("parents", "make"), note="text", uid=2000, perm=0o644)
+            held = [f"{HELD}/{i // 1000}/{i}" for i in range(scale.holds)]
+            hold_all(c, held, owner="holder", ttl_ms=DAY_MS, uid=2000)
+            execute(c, (command("write", f"{WIDE}/{i}", flags=flags("parents", "make"), note="text", perm=0o644)
                         for i in range(scale.names)))
             execute(c, [acquire(QUEUE, owner="holder", ttl_ms=DAY_MS)])
             execute(c, (acquire(QUEUE, owner=f"waiter-{i}", ttl_ms=DAY_MS, wait_ms=FOREVER, uid=2000)

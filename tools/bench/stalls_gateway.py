@@ -65,9 +65,11 @@ def lease_cycle(client: Client) -> list[tuple[bytes, int]]:
 
 
 def several(route: str, count: int, status: int) -> Row:
-    return row(f"{route} of {count} longest names", route, lambda client: [
-        post(route, status, lock_ids=[long_path(client.name, i)[-1000:].lstrip("/") + client.name for i in range(count)],
-             owner_id="o", ttl=5)])
+    def requests(client: Client) -> list[tuple[bytes, int]]:
+        # 64 names of 1023 bytes would not fit into a body.
+        names = [long_path(client.name, 0)[:1000] + str(i) for i in range(count)]
+        return [post(route, status, lock_ids=names, owner_id="o", ttl=5)]
+    return row(f"{route} of {count} long names", route, requests)
 
 
 def wait_in_queue(client: Client) -> list[tuple[bytes, int]]:
@@ -87,10 +89,15 @@ def terraform(client: Client) -> list[tuple[bytes, int]]:
 
 
 def break_holders(client: Client) -> Iterator[Call]:
-    with session(client) as c, client.site.gateway.socket() as connection:
+    def send() -> None:
+        with g.socket() as connection:  # An unused connection would time out during the other clients' setup.
+            exchange(connection, *post("break", lock_id=client.name))
+
+    g = client.site.gateway
+    with session(client) as c:
         execute(c, (acquire(client.name, owner=f"{i:0128}", mode=1, note="\x01" * 256)
                     for i in range(client.site.scale.of(1025))))
-        yield lambda: exchange(connection, *post("break", lock_id=client.name))
+        yield send
 
 
 def read_until(connection: Any, marker: bytes) -> None:
@@ -113,6 +120,11 @@ def stream(target: str) -> Row:
     return Row(f"gateway: GET {target}", ("route:events",), steps)
 
 
+def wait_streams_closed(g: Any) -> None:
+    """Wait until the gateway has only the connections of this query and of a few idle clients."""
+    lib.wait_for("the gateway to close the streams", 60, lambda: g.metric("holdfast_gateway_connections") < 10, 0.1)
+
+
 @shared
 def streams(client: Client) -> Iterator[list[Any]]:
     with contextlib.ExitStack() as stack:
@@ -121,6 +133,7 @@ def streams(client: Client) -> Iterator[list[Any]]:
             connections.append(stack.enter_context(client.site.gateway.socket()))
             open_stream(connections[-1], "/locks/popular/events")
         yield connections
+    wait_streams_closed(client.site.gateway)
 
 
 def watched_acquire(client: Client) -> Iterator[Call]:
@@ -131,6 +144,17 @@ def watched_acquire(client: Client) -> Iterator[Call]:
 
     with session(client) as c, streams(client) as connections:
         yield notify
+
+
+def disconnect(client: Client) -> Iterator[Call]:
+    def close() -> None:
+        for connection in connections[client.index::client.count]:
+            connection.close()
+        if client.index == 0:
+            wait_streams_closed(client.site.gateway)
+
+    with streams(client) as connections:
+        yield close
 
 
 def filled(begin: str, item: str, end: str) -> bytes:
@@ -145,7 +169,8 @@ PATTERNS = {"1024 values": ("{" + ",".join(f'"{i:054}":0.1' for i in range(1023)
 
 ROWS = [
     *(fixed(f"{line}, 64 KiB of objects", route, encode(line, OBJECTS), 400) for route, line in POSTS.items()),
-    *(fixed(f"{line}, beyond 64 KiB", route, encode(line, bytes(BODY_BYTES + 1)), 413) for route, line in POSTS.items()),
+    *(fixed(f"{line}, beyond 64 KiB", route, encode(line, bytes(BODY_BYTES + 1)), 413)
+      for route, line in POSTS.items()),
     *(fixed(f"{POSTS['acquire']}, 64 KiB of {name}", "acquire", encode(POSTS["acquire"], body), 400)
       for name, body in PATTERNS.items()),
     fixed("64 KiB in chunks of one byte", "acquire",
@@ -182,6 +207,7 @@ ROWS = [
     stream("/events"),
     stream(f"/locks/{QUEUE}/events"),
     Row("gateway: an event for 5,000 streams", ("route:events",), watched_acquire),
+    Row("gateway: 5,000 streams disconnect", ("route:events",), disconnect),
     get("health", "/healthz"),
     get("ready", "/readyz"),
     get("metrics", "/metrics"),

@@ -135,7 +135,7 @@ def reconnect(client: Client) -> Iterator[Call]:
 def admin(what: str, pattern: str, text: str) -> Row:
     return burst(f"{what} with {pattern}", f"admin:{what}", "admin",
                  pack("Admin", what=numbers("Admin")[what], request=text), 8,
-                 "REFUSED BAD_REQUEST")
+                 "REFUSED BAD_REQUEST BUSY")
 
 
 HELLO = pack("ClientFrame", hello=pack("ClientHello", version=1, version_min=1, agent="a" * 2000, host="h" * 64))

@@ -51,7 +51,8 @@ def command(op: str, *paths: str, **fields: Any) -> bytes:
 
 def acquire(*paths: str, **fields: Any) -> bytes:
     """Encode an ACQUIRE that creates its parents; by default of an exclusive session hold."""
-    return command("acquire", *paths, **{"flags": flags("parents"), "owner": "owner", "mode": 2, "perm": 0o644, **fields})
+    defaults = {"flags": flags("parents"), "owner": "owner", "mode": 2, "perm": 0o644}
+    return command("acquire", *paths, **{**defaults, **fields})
 
 
 def query(what: str, **fields: Any) -> bytes:

@@ -10,7 +10,7 @@ import sys
 
 E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path[:0] = [E2E, os.path.join(E2E, "lib"), os.path.join(E2E, "../../tools/bench")]
-from cluster import check, equal, run_case  # noqa: E402
+from cluster import check, equal, run_case, wait_for  # noqa: E402
 from gateway import problem, read_answer  # noqa: E402
 from stalls_frame import SMALL, Site  # noqa: E402
 from stalls_gateway import encode, open_stream, read_until  # noqa: E402
@@ -43,7 +43,8 @@ def responses(g, connections):
 
 
 def large_acquire(name):
-    return encode("POST /locks/acquire", json.dumps({"lock_id": name, "owner_id": "o", "ttl": 600}).encode().ljust(5000))
+    body = json.dumps({"lock_id": name, "owner_id": "o", "ttl": 600})
+    return encode("POST /locks/acquire", body.encode().ljust(5000))
 
 
 def large_bodies_are_parsed_in_separate_turns(site):
@@ -81,7 +82,7 @@ def large_responses_share_no_query(site):
     check(site.leader.wait_ready()["reads"] >= n_reads + 8, "large responses were built from one query")
 
 
-def event_for_many_streams_is_sent_over_several_turns(site):
+def many_streams_are_served_and_closed_over_several_turns(site):
     with contextlib.ExitStack() as stack, site.session() as c:
         connections = []
         for _ in range(3000):
@@ -91,8 +92,13 @@ def event_for_many_streams_is_sent_over_several_turns(site):
             execute(c, [acquire("popular/job")])
             for connection in connections:
                 read_until(connection, b"popular/job")
-        execute(c, [acquire("popular/next")])  # The streams close while they wait for their turns.
-    equal(site.gateway.get("/healthz").status, 200, "the status after the streams have closed")
+        with at_least_turns(site, 3 * 32, "96 events for 3000 streams"):
+            execute(c, (acquire(*[f"popular/{i}-{k}" for k in range(16)]) for i in range(6)))
+            read_until(connections[0], b"popular/5-15")
+        site.gateway.process.stop()
+    with at_least_turns(site, 3000 // (3 * 64), "closing 3000 streams"):
+        site.gateway.process.cont()
+        wait_for("the streams to close", 60, lambda: len(os.listdir(f"/proc/{site.gateway.process.pid}/fd")) < 100)
 
 
 def main(t):
@@ -103,7 +109,7 @@ def main(t):
     tiny_chunks_are_parsed_one_buffer_in_a_turn(site)
     body_with_too_many_values_is_rejected(site)
     large_responses_share_no_query(site)
-    event_for_many_streams_is_sent_over_several_turns(site)
+    many_streams_are_served_and_closed_over_several_turns(site)
 
 
 if __name__ == "__main__":

@@ -27,14 +27,16 @@ def operations():
     proto = "raftstore/wire/holdfast.proto"
     bodies = names(proto, "\nmessage ClientFrame {", "}", r"\n    \w+ (\w+) = ")
     listener = "raftstore/listener/listener_request.c"
+    endpoints = names("tools/gateway/core/metrics.h", "enum endpoint_kind {", "}", r"\bENDPOINT_(\w+)")
     groups = {
         "frame": bodies,
         "socket": bodies,
         "query": names(proto, "\nmessage Query {", "}", r"\n    (\w+) = "),
         # The listener treats these specially, because they need no admin right.
         "admin": names(listener, "static bool needs_no_admin_right", "conn_may_admin", r"HF__ADMIN__WHAT__(\w+)"),
-        "command": names("raftstore/base/protocol.c", " ops[] = {", "};", r'\{\s*"([\w-]+)",\s*\w+,\s*LOCK_RIGHT_(?!NODE)'),
-        "route": map(str.lower, names("tools/gateway/core/metrics.h", "enum endpoint_kind {", "}", r"\bENDPOINT_(\w+)")),
+        "command": names("raftstore/base/protocol.c", " ops[] = {", "};",
+                         r'\{\s*"([\w-]+)",\s*\w+,\s*LOCK_RIGHT_(?!NODE)'),
+        "route": map(str.lower, endpoints),
         # The kernel sends INIT once, when the file system is mounted.
         "fuse": set(names("fs/ops/table.c", "struct fuse_lowlevel_ops", "};", r"\.(\w+) = ")) - {"init"},
     }

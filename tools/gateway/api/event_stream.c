@@ -23,8 +23,12 @@
 #define OUT_BYTES_MAX 262144u /* A client with more unsent bytes than this is disconnected. */
 /* Maximum number of events buffered for a stream while the lock's current state is being
  * queried. */
-#define HELD_BACK_MAX  1024u
-#define WAKES_MAX      128u /* Streams that resume sending in one turn of the event loop. */
+#define HELD_BACK_MAX 1024u
+/* The work of one turn of the event loop: offers of an event to a stream, and streams that resume
+ * sending. */
+#define OFFERS_MAX     2048u
+#define WAKES_MAX      128u
+#define EVENTS_MAX     16384u /* Queued events.  Further ones push out the oldest without a delay. */
 #define STATE_RETRY_NS NS_PER_S
 #define CHECK_NS       NS_PER_S /* Interval between checks of the contact with the cluster. */
 /* Open streams end after this many consecutive checks have found the cluster lost. */
@@ -74,6 +78,15 @@ struct topic {
     char path[]; /* NUL-terminated; paths contain no NUL. */
 };
 
+/* A lock event formatted as server-sent event text.  A rename has three variants, for clients that
+ * may read both names (`text`), only the old name, or only the new name. */
+struct formatted_event {
+    STAILQ_ENTRY(formatted_event) link;
+    struct bytes path, path2; /* Point into `paths`. */
+    uint64_t index;
+    struct buf paths, text, of_old, of_new;
+};
+
 struct streams {
     struct gateway *gw;
     struct topic *topics;
@@ -84,8 +97,10 @@ struct streams {
     uint64_t version;
     /* Version of the latest event subscription that the cluster has confirmed. */
     uint64_t active_version;
+    STAILQ_HEAD(, formatted_event) events; /* Not yet offered to the streams, oldest first. */
+    unsigned n_events, n_offers;
     struct stream_list due;
-    struct boot_timer next_turn; /* Armed while `due` is not empty. */
+    struct boot_timer next_turn; /* Armed while `events` or `due` is not empty. */
     struct boot_timer heartbeat;
     struct boot_timer check; /* Runs while `client` exists. */
     unsigned n_lost_checks, n_leaderless_checks;
@@ -116,14 +131,10 @@ static void wake(struct stream *s)
     conn_resume(s->request->conn);
 }
 
-/* Each stream that resumes costs system calls, and one event can be for thousands of streams. */
-static void on_next_turn(struct boot_timer *timer)
+static void need_turn(struct streams *ss)
 {
-    struct streams *ss = timer->arg;
-    for (unsigned i = 0; i < WAKES_MAX && !TAILQ_EMPTY(&ss->due); i++)
-        wake(TAILQ_FIRST(&ss->due));
-    if (!TAILQ_EMPTY(&ss->due))
-        boot_timer_set(&ss->gw->timers, timer, clock_boot_ns(clock_system()));
+    if (!ss->next_turn.armed)
+        boot_timer_set(&ss->gw->timers, &ss->next_turn, clock_boot_ns(clock_system()));
 }
 
 static void wake_soon(struct stream *s)
@@ -131,8 +142,7 @@ static void wake_soon(struct stream *s)
     struct streams *ss = s->topic->streams;
     if (!s->idle || s->is_due)
         return;
-    if (TAILQ_EMPTY(&ss->due))
-        boot_timer_set(&ss->gw->timers, &ss->next_turn, clock_boot_ns(clock_system()));
+    need_turn(ss);
     s->is_due = true;
     TAILQ_INSERT_TAIL(&ss->due, s, due_link);
 }
@@ -254,8 +264,22 @@ static void on_client_closed(void *arg)
     closed(ss);
 }
 
+static void drop_oldest(struct streams *ss)
+{
+    struct formatted_event *n = STAILQ_FIRST(&ss->events);
+    STAILQ_REMOVE_HEAD(&ss->events, link);
+    ss->n_events--;
+    buf_deinit(&n->paths);
+    buf_deinit(&n->text);
+    buf_deinit(&n->of_old);
+    buf_deinit(&n->of_new);
+    free(n);
+}
+
 static void close_client(struct streams *ss)
 {
+    while (ss->n_events > 0)
+        drop_oldest(ss);
     if (ss->client == NULL)
         return;
     boot_timer_stop(&ss->gw->timers, &ss->check);
@@ -458,14 +482,6 @@ static void hold_back(struct stream *s, uint64_t index, struct bytes text)
     buf_add(&h->text, text.data, text.size);
 }
 
-/* A lock event formatted as server-sent event text.  A rename has three variants, for clients that
- * may read both names (`text`), only the old name, or only the new name. */
-struct formatted_event {
-    struct bytes path, path2;
-    uint64_t index;
-    struct buf text, of_old, of_new;
-};
-
 static bool begins(struct bytes path, const struct buf *prefix)
 {
     return path.size >= prefix->size &&
@@ -490,6 +506,7 @@ static void publish_to_topic(struct topic *t, const struct formatted_event *n)
     struct stream *s;
     TAILQ_FOREACH(s, &t->list, link) {
         const struct buf *text = choose_text(s, n);
+        t->streams->n_offers++;
         if (text == NULL)
             continue;
         if (s->reading || s->index == 0)
@@ -527,29 +544,55 @@ static void publish(struct streams *ss,
         publish_to_topic(all, formatted_event);
 }
 
+static void publish_oldest(struct streams *ss)
+{
+    const struct formatted_event *n = STAILQ_FIRST(&ss->events);
+    publish(ss, n->path, bytes_of(NULL, 0), n);
+    if (n->path2.size > 0)
+        publish(ss, n->path2, n->path, n);
+    drop_oldest(ss);
+}
+
+/* One event can be for thousands of streams, and each costs a copy and system calls. */
+static void on_next_turn(struct boot_timer *timer)
+{
+    struct streams *ss = timer->arg;
+    for (ss->n_offers = 0; ss->n_offers < OFFERS_MAX && ss->n_events > 0;)
+        publish_oldest(ss);
+    for (unsigned i = 0; i < WAKES_MAX && !TAILQ_EMPTY(&ss->due); i++)
+        wake(TAILQ_FIRST(&ss->due));
+    if (ss->n_events > 0 || !TAILQ_EMPTY(&ss->due))
+        need_turn(ss);
+}
+
+/* Queue an event.  A "state" event may overtake it, because a stream skips the events that its state
+ * includes. */
 static void on_event(void *arg, const Hf__Event *e)
 {
     struct streams *ss = arg;
     const char *name = event_name(e);
-    struct formatted_event n = {
-        pack_bytes(e->path), pack_bytes(e->path2), e->index, BUF_INIT, BUF_INIT, BUF_INIT};
+    struct bytes path = pack_bytes(e->path), path2 = pack_bytes(e->path2);
     /* A lock file that was removed while held has no lock_id.  Report the removal as a rename
      * without a new name, and drop later events for that file. */
-    if (name == NULL || event_path_is_removed(n.path))
+    if (name == NULL || event_path_is_removed(path))
         return;
-    if (event_path_is_removed(n.path2))
-        n.path2 = bytes_of(NULL, 0);
-    format_event(&n.text, name, e->index, event_json(ss->gw, e, true, n.path2.size > 0));
-    if (n.path2.size > 0) {
-        format_event(&n.of_old, name, e->index, event_json(ss->gw, e, true, false));
-        format_event(&n.of_new, name, e->index, event_json(ss->gw, e, false, true));
+    if (event_path_is_removed(path2))
+        path2.size = 0;
+    struct formatted_event *n = xcalloc(1, sizeof *n);
+    buf_add(&n->paths, path.data, path.size);
+    buf_add(&n->paths, path2.data, path2.size);
+    n->path = bytes_of(n->paths.data, path.size);
+    n->index = e->index;
+    format_event(&n->text, name, e->index, event_json(ss->gw, e, true, path2.size > 0));
+    if (path2.size > 0) {
+        n->path2 = bytes_of(n->paths.data + path.size, path2.size);
+        format_event(&n->of_old, name, e->index, event_json(ss->gw, e, true, false));
+        format_event(&n->of_new, name, e->index, event_json(ss->gw, e, false, true));
     }
-    publish(ss, n.path, bytes_of(NULL, 0), &n);
-    if (n.path2.size > 0)
-        publish(ss, n.path2, n.path, &n);
-    buf_deinit(&n.text);
-    buf_deinit(&n.of_old);
-    buf_deinit(&n.of_new);
+    STAILQ_INSERT_TAIL(&ss->events, n, link);
+    if (++ss->n_events > EVENTS_MAX)
+        publish_oldest(ss);
+    need_turn(ss);
 }
 
 static void each_stream(struct streams *ss, void (*fn)(struct stream *s))
@@ -761,6 +804,7 @@ struct streams *event_streams_new(struct gateway *gw)
 {
     struct streams *ss = xcalloc(1, sizeof *ss);
     ss->gw = gw;
+    STAILQ_INIT(&ss->events);
     TAILQ_INIT(&ss->due);
     ss->next_turn = (struct boot_timer){.cb = on_next_turn, .arg = ss};
     ss->heartbeat = (struct boot_timer){.cb = on_heartbeat, .arg = ss};

@@ -14,6 +14,8 @@
 #define PARK_IDLE_MS   500
 /* Limit on parked (suspended) connections: libmicrohttpd scans all of them to resume one. */
 #define PARKED_MAX 512u
+/* Suspended connections that one MHD_run() closes.  Thousands of clients can disconnect together. */
+#define CLOSES_MAX 64u
 
 void conns_init(
     struct conns *cs, uv_loop_t *loop, struct metrics *metrics, unsigned n_max, uint64_t idle_ms)
@@ -21,6 +23,7 @@ void conns_init(
     cs->loop = loop;
     cs->metrics = metrics;
     cs->n_max = n_max;
+    TAILQ_INIT(&cs->gone);
     cs->limit_ms[PHASE_FRESH] = 10000;
     cs->limit_ms[PHASE_IDLE] = idle_ms;
     cs->limit_ms[PHASE_BODY] = 20000;
@@ -226,11 +229,16 @@ static void hung_up(struct conn *c)
 {
     struct http_request *request = c->request;
     assert(request != NULL); /* A suspended connection always has a request. */
+    if (c->is_gone)
+        return;
     c->conns->metrics->hang_ups++;
     c->shut = true;
     c->conns->on_hang_up(request);
-    if (c->suspended)
-        conn_resume(c); /* Let libmicrohttpd close the connection. */
+    if (!c->suspended)
+        return;
+    c->is_gone = true;
+    TAILQ_INSERT_TAIL(&c->conns->gone, c, gone_link);
+    c->conns->on_work(c->conns->arg);
 }
 
 static bool watch(struct conn *c, int events);
@@ -308,6 +316,9 @@ static void clear_park_pending(struct conn *c)
 
 void conn_resume(struct conn *c)
 {
+    if (c->is_gone)
+        TAILQ_REMOVE(&c->conns->gone, c, gone_link);
+    c->is_gone = false;
     if (c->is_waiter)
         set_keepalive(c->fd, SILENCE_S);
     c->is_waiter = false;
@@ -365,6 +376,8 @@ void conns_ran(struct conns *cs)
 {
     park_waiting(cs);
     park_idle(cs);
+    for (unsigned i = 0; i < CLOSES_MAX && !TAILQ_EMPTY(&cs->gone); i++)
+        conn_resume(TAILQ_FIRST(&cs->gone)); /* Let libmicrohttpd close the connection. */
 }
 
 void conn_wake(struct conn *c)

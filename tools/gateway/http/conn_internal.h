@@ -15,7 +15,8 @@ struct metrics;
 enum phase { PHASE_FRESH, PHASE_IDLE, PHASE_BODY, PHASE_WORKING, PHASE_RESPONDING, PHASES };
 
 struct conn {
-    TAILQ_ENTRY(conn) link; /* In conns.by_phase, oldest first. */
+    TAILQ_ENTRY(conn) link;      /* In conns.by_phase, oldest first. */
+    TAILQ_ENTRY(conn) gone_link; /* In conns.gone while `is_gone`. */
     struct conns *conns;
     struct MHD_Connection *mhd;
     struct http_request *request; /* The current request; NULL between requests. */
@@ -34,6 +35,7 @@ struct conn {
     bool idle_parked; /* Suspended in libmicrohttpd between requests; see conns_ran(). */
     bool answered;    /* Has just sent a response and can be suspended until its next request. */
     bool shut;
+    bool is_gone;   /* The client has disconnected, and the connection waits to be closed. */
     bool is_waiter; /* See conn_set_waiting(). */
     /* The connection's timeout was already skipped once, because its socket had unread data. */
     bool spared;
@@ -44,6 +46,7 @@ struct conns {
     uv_loop_t *loop;
     struct metrics *metrics;
     struct conn_list by_phase[PHASES];
+    struct conn_list gone;
     /* Maximum time that a connection may stay in each phase; UINT64_MAX for no limit. */
     uint64_t limit_ms[PHASES];
     unsigned n;
