@@ -134,6 +134,12 @@ void stream_share(struct stream *s)
     (void)s; /* Turns take no time here. */
 }
 
+void stream_resume(struct stream *s)
+{
+    (void)s;
+    abort(); /* Turns take no time here, so the listener never pauses a stream. */
+}
+
 void stream_set_frame_bytes_max(struct stream *s, size_t frame_bytes_max)
 {
     s->frame_bytes_max = frame_bytes_max;
