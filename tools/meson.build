@@ -14,6 +14,8 @@ executable(
   build_by_default: get_option('tests'),
 )
 executable('bench-delay', files('bench/delay.c'), dependencies: base_dep, build_by_default: get_option('tests'))
+# tools/bench/stalls compiles the probe itself, for any build.  This target gives the linters its flags.
+shared_module('stalls-probe', 'bench/stalls_probe.c', dependencies: uv_dep, build_by_default: false)
 subdir('bench/peers_load')
 executable('fleet-load', 'bench/fleet_load.c', dependencies: client_dep, build_by_default: get_option('tests'))
 

@@ -62,8 +62,8 @@ struct lock_limits {
 /* Return the default limits: 4194304 holds, 131072 holds per session, 1048576 waiters, 65536
  * sessions and 65536 directories.
  *
- * Ending a session releases all its holds in one step, at 0.8 us per hold (2 us per expired lease).
- * The per-session limit, twice the quota, keeps that step below an election timeout. */
+ * Ending a session releases all its holds in one step, at about 4 us per hold.  The per-session limit,
+ * twice the quota, bounds that step, but a session near it takes longer than an election timeout. */
 struct lock_limits lock_limits_default(void);
 
 /* The names of the user and the program that requested a lock.  They are untrusted text for

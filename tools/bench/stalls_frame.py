@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-from stalls_wire import DAY_MS, FOREVER, acquire, command, execute, flags, hold_all, lib, pack, pipeline, wire
+from stalls_wire import DAY_MS, FOREVER, acquire, command, execute, flags, hold_all, lib, numbers, pack, pipeline, wire
 import gateway as gateway_module  # type: ignore[import]
 
 gateway: Any = gateway_module
@@ -193,15 +193,22 @@ class Site:
             return int(status["term"]) if status and status["state"] == "leader" else 0
         return int(lib.wait_for(f"node {self.leader.id} to lead", 60, lead))
 
+    def fill_history(self) -> None:
+        """Record jobs, which have their own share of the history, so that the rows' holds cannot evict them all."""
+        past = [os.path.join(PAST, *["p" * 250] * 3, str(i)) for i in range(self.scale.past_holds)]
+        with self.session() as former:
+            hold_all(former, past, job=1)
+            execute(former, [command("session-close")])
+        with self.leader.connect() as connection:
+            page = wire.decode(wire.one(connection.query(numbers("Query")["HISTORY"], PAST), 12))
+        lib.check(len(page.get(1, [])) >= min(len(past), 100), "the history has not kept the released holds")
+
     @contextlib.contextmanager
     def large_state(self, with_watchers: bool) -> Iterator[None]:
         scale = self.scale
         with contextlib.ExitStack() as stack:
             c = stack.enter_context(self.session())
-            past = [os.path.join(PAST, *["p" * 250] * 3, str(i)) for i in range(scale.past_holds)]
-            with self.session() as former:
-                hold_all(former, past)
-                execute(former, [command("session-close")])
+            self.fill_history()
             held = [f"{HELD}/{i // 1000}/{i}" for i in range(scale.holds)]
             hold_all(c, held, owner="holder", ttl_ms=DAY_MS, uid=2000)
             execute(c, (command("write", f"{WIDE}/{i}", flags=flags("parents", "make"), note="text", perm=0o644)
