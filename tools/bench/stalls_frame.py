@@ -195,10 +195,11 @@ class Site:
 
     def fill_history(self) -> None:
         """Record jobs, which have their own share of the history, so that the rows' holds cannot evict them all."""
-        past = [os.path.join(PAST, *["p" * 250] * 3, str(i)) for i in range(self.scale.past_holds)]
-        with self.session() as former:
-            hold_all(former, past, job=1)
-            execute(former, [command("session-close")])
+        past = [os.path.join(PAST, *["p" * 250] * 3, str(i)) for i in range(min(self.scale.past_holds, 200))]
+        for _ in range(self.scale.past_holds // len(past)):
+            with self.session() as former:
+                hold_all(former, past, job=1)
+                execute(former, [command("session-close")])
         with self.leader.connect() as connection:
             page = wire.decode(wire.one(connection.query(numbers("Query")["HISTORY"], PAST), 12))
         lib.check(len(page.get(1, [])) >= min(len(past), 100), "the history has not kept the released holds")

@@ -44,7 +44,7 @@ def operations():
 
 
 def stalls(t, *options):
-    done = subprocess.run([STALLS, t.build, "--dir", t.directory, *options], capture_output=True, text=True,
+    done = subprocess.run([STALLS, t.build, *options], capture_output=True, text=True,
                           timeout=1200, check=False)
     equal(done.returncode, 0, f"the exit status of stalls {' '.join(options)}:\n{done.stderr[-3000:]}")
     return done.stdout.splitlines()
