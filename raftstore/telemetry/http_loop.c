@@ -14,8 +14,6 @@
 #define BACKLOG 1024
 /* Maximum MHD_run() calls per loop iteration, so that other work is not starved. */
 #define RUNS_MAX 3u
-/* No further run follows this many pieces of bodies.  A client can send each byte as a chunk. */
-#define PIECES_MAX 1024u
 /* Loop iterations without progress after which libmicrohttpd is paused for REST_MS. Reading a
  * request with long headers takes about half this many iterations. */
 #define SPINS_MAX 64u
@@ -121,15 +119,14 @@ static void on_rest(uv_timer_t *rest)
 static void run_some(struct http_loop *hl)
 {
     MHD_UNSIGNED_LONG_LONG ms;
-    hl->n_pieces = 0;
-    for (unsigned i = 0; i < RUNS_MAX && hl->n_pieces < PIECES_MAX; i++) {
+    for (unsigned i = 0; i < RUNS_MAX; i++) {
         hl->due = false;
         (void)MHD_run(hl->mhd);
         if (hl->on_ran != NULL)
             hl->on_ran(hl->ran_arg);
         if (MHD_get_timeout(hl->mhd, &ms) == MHD_YES && ms == 0)
             hl->due = true;
-        if (!hl->due)
+        if (!hl->due || hl->yields)
             return;
     }
 }

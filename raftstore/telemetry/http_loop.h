@@ -34,8 +34,8 @@ struct http_loop {
     /* Optional callback, set by the caller, that runs after each MHD_run(). */
     void (*on_ran)(void *arg);
     void *ran_arg;
-    /* The caller counts the pieces of request bodies in this turn.  Many end the turn early. */
-    unsigned n_pieces;
+    bool
+        yields; /* on_ran() may set this after an expensive run, so that it is the last in the turn. */
     bool closed; /* http_loop_close() was called. */
     unsigned n_handles;
     void (*on_closed)(void *arg);

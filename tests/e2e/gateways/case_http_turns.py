@@ -96,7 +96,7 @@ def many_streams_are_served_and_closed_over_several_turns(site):
             execute(c, (acquire(*[f"popular/{i}-{k}" for k in range(16)]) for i in range(6)))
             read_until(connections[0], b"popular/5-15")
         site.gateway.process.stop()
-    with at_least_turns(site, 3000 // (3 * 64), "closing 3000 streams"):
+    with at_least_turns(site, 3000 // 64, "closing 3000 streams"):
         site.gateway.process.cont()
         wait_for("the streams to close", 60, lambda: len(os.listdir(f"/proc/{site.gateway.process.pid}/fd")) < 100)
 

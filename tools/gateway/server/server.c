@@ -25,6 +25,8 @@
 /* A larger body takes long to parse, so its request waits in a queue that advances by one request in
  * each MHD_run(). */
 #define SMALL_BODY_BYTES_MAX 4096u
+/* A run with this many pieces of bodies ends the turn.  A client can send each byte as a chunk. */
+#define PIECES_MAX 1024u
 /* Memory per open connection for request and response headers.  Fits a 20 KiB access token plus the
  * headers that browsers and proxies add. */
 #define CONNECTION_MEMORY ((size_t)32768)
@@ -43,6 +45,7 @@ struct server {
     struct conns conns;
     struct http_loop http;
     uv_timer_t sweep;
+    unsigned n_pieces;                /* Pieces of bodies in this MHD_run(). */
     TAILQ_HEAD(, http_request) large; /* Requests with a large body, whose handlers have not run. */
     int fd; /* Listening socket, owned by libmicrohttpd once it has started. */
     char address[300];
@@ -222,7 +225,7 @@ static enum MHD_Result on_request(void *cls,
     case REQUEST_STATE_BODY:
         if (*size == 0)
             return on_end(request);
-        s->http.n_pieces++;
+        s->n_pieces++;
         request_add_body(request, data, *size);
         *size = 0;
         return request->body_bytes <= REQUEST_DISCARD_MAX ? MHD_YES : MHD_NO;
@@ -291,6 +294,8 @@ static void on_ran(void *arg)
         router_run(request);
         http_loop_due(&s->http);
     }
+    s->http.yields = s->n_pieces >= PIECES_MAX || !TAILQ_EMPTY(&s->conns.gone);
+    s->n_pieces = 0;
     s->gw->n_runs++;
     conns_ran(&s->conns);
 }
