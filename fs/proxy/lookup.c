@@ -8,10 +8,15 @@
 #include <stdlib.h>
 
 #define QUERY_TIMEOUT_MS 5000u
+/* Queries in flight for one request.  A request can need a thousand, which must not all be sent or
+ * completed in one turn of the event loop. */
+#define IN_FLIGHT_MAX 32u
 
 struct proxy_check {
     struct proxy_connection *link;
     unsigned n_in_flight; /* Queries in flight. */
+    size_t n_sent;
+    bool has_failed; /* A lookup has failed, so the remaining ones are not sent. */
     struct proxy_facts facts;
     struct proxy_pending_lookup *pending; /* One for each entry of `facts`. */
 };
@@ -19,24 +24,35 @@ struct proxy_check {
 struct proxy_pending_lookup {
     struct proxy_check *check;
     struct proxy_fact *fact;
-    char *owner; /* PROXY_LOOKUP_OWNER: the lock owner string to look for. Owned. */
+    struct buf owner; /* PROXY_LOOKUP_OWNER: the lock owner string to look for. */
+    uint64_t token;   /* PROXY_LOOKUP_HOLD only. */
 };
 
 static void check_free(struct proxy_check *k)
 {
     for (size_t i = 0; i < k->facts.n; i++) {
         free(k->facts.list[i].path);
-        free(k->pending[i].owner);
+        buf_deinit(&k->pending[i].owner);
     }
     free(k->facts.list);
     free(k->pending);
     free(k);
 }
 
-static void lookup_done(struct proxy_check *k)
+static int send_query(struct proxy_pending_lookup *a);
+
+/* Send the next queries, or pass the facts on if none is left. */
+static void check_continue(struct proxy_check *k)
 {
     struct proxy_connection *l = k->link;
-    if (--k->n_in_flight > 0)
+    while (k->n_sent < k->facts.n && k->n_in_flight < IN_FLIGHT_MAX && !k->has_failed &&
+           !l->closed) {
+        struct proxy_pending_lookup *a = &k->pending[k->n_sent++];
+        a->fact->status = send_query(a);
+        k->has_failed = a->fact->status != 0;
+        k->n_in_flight += a->fact->status == 0;
+    }
+    if (k->n_in_flight > 0)
         return;
     if (!l->closed) {
         l->check = NULL;
@@ -85,7 +101,8 @@ static void learn_owners(struct proxy_pending_lookup *a, const Hf__Node *node)
     for (size_t i = 0; i < node->n_holds; i++)
         learn_uid(a->fact, u, node->holds[i]->uid);
     for (size_t i = 0; i < node->n_waiters; i++)
-        if (bytes_equal(pack_bytes(node->waiters[i]->owner), bytes_str(a->owner)))
+        if (bytes_equal(pack_bytes(node->waiters[i]->owner),
+                        bytes_of(a->owner.data, a->owner.size)))
             learn_uid(a->fact, u, node->waiters[i]->uid);
     if (node->waiters_total > node->n_waiters)
         a->fact->status = -EOVERFLOW; /* The list of waiters is truncated. */
@@ -108,24 +125,21 @@ static void on_response(void *arg, const struct client_reply *reply)
     } else if (reply->status == 0) {
         learn_owners(a, q->nodes[0]);
     }
-    lookup_done(a->check);
+    a->check->has_failed |= f->status != 0;
+    a->check->n_in_flight--;
+    check_continue(a->check);
 }
 
-static int send_query(struct proxy_pending_lookup *a, const struct proxy_lookup *question)
+static int send_query(struct proxy_pending_lookup *a)
 {
+    enum proxy_lookup_type question = a->fact->question;
     Hf__Query query = HF__QUERY__INIT;
-    query.what =
-        question->question == PROXY_LOOKUP_HOLD ? HF__QUERY__WHAT__TOKEN : HF__QUERY__WHAT__SHOW;
-    query.path = pack_binary(question->path);
-    query.token = question->token;
-    query.brief = question->question == PROXY_LOOKUP_PATH;
-    if (question->question == PROXY_LOOKUP_OWNER) {
-        query.own = true;
-        query.owner = pack_binary(question->owner);
-        a->owner = xmalloc(question->owner.size + 1);
-        memcpy(a->owner, question->owner.data, question->owner.size);
-        a->owner[question->owner.size] = '\0';
-    }
+    query.what = question == PROXY_LOOKUP_HOLD ? HF__QUERY__WHAT__TOKEN : HF__QUERY__WHAT__SHOW;
+    query.path = pack_binary(bytes_str(a->fact->path));
+    query.token = a->token;
+    query.brief = question == PROXY_LOOKUP_PATH;
+    query.own = question == PROXY_LOOKUP_OWNER;
+    query.owner = pack_binary(bytes_of(a->owner.data, a->owner.size));
     return client_query(a->check->link->proxy->fs->client, &query, QUERY_TIMEOUT_MS, false,
                         on_response, a);
 }
@@ -142,17 +156,11 @@ void proxy_check_begin(struct proxy_connection *l, const struct proxy_lookups *l
     for (size_t i = 0; i < lookups->n; i++) {
         const struct proxy_lookup *q = &lookups->list[i];
         struct proxy_fact *f = &k->facts.list[i];
-        k->pending[i] = (struct proxy_pending_lookup){.check = k, .fact = f};
+        k->pending[i] = (struct proxy_pending_lookup){.check = k, .fact = f, .token = q->token};
+        buf_add(&k->pending[i].owner, q->owner.data, q->owner.size);
         f->question = q->question;
-        f->path = xmalloc(q->path.size + 1);
-        memcpy(f->path, q->path.size > 0 ? q->path.data : "", q->path.size);
-        f->path[q->path.size] = '\0';
+        f->path = pack_text(pack_binary(q->path));
+        f->status = -ECANCELED; /* Until the query is sent. */
     }
-    k->n_in_flight = 1; /* Prevents completion until all queries are sent. */
-    for (size_t i = 0; i < lookups->n; i++) {
-        int r = send_query(&k->pending[i], &lookups->list[i]);
-        k->facts.list[i].status = r;
-        k->n_in_flight += r == 0;
-    }
-    lookup_done(k);
+    check_continue(k);
 }

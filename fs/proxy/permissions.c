@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 
 #define NO_OWNER "-" /* A lock owner string that matches no hold: generated ones are longer. */
@@ -45,13 +46,52 @@ bool proxy_is_own_owner(const struct access_user *u, struct bytes owner)
     return true;
 }
 
+bool proxy_path_fits(struct bytes path)
+{
+    const char *text = path.data;
+    unsigned n_components = 1;
+    if (path.size > LOCK_PATH_BYTES_MAX)
+        return false;
+    for (size_t i = 0; i < path.size; i++) {
+        if (text[i] == '\0')
+            return false;
+        n_components += text[i] == '/';
+    }
+    return n_components <= LOCK_COMPONENTS_MAX;
+}
+
+bool proxy_command_fits(const Hf__Command *c)
+{
+    for (size_t i = 0; i < c->n_paths; i++) {
+        if (!proxy_path_fits(pack_bytes(c->paths[i])))
+            return false;
+    }
+    return c->owner.len <= LOCK_OWNER_BYTES_MAX;
+}
+
 static void add_lookup(struct proxy_lookups *q, struct proxy_lookup a)
 {
-    for (size_t i = 0; i < q->n; i++)
-        if (q->list[i].question == a.question && bytes_equal(q->list[i].path, a.path))
-            return;
     if (q->n < PROXY_FACTS_MAX)
         q->list[q->n++] = a;
+}
+
+static int compare_lookups(const void *left, const void *right)
+{
+    const struct proxy_lookup *a = left, *b = right;
+    if (a->question != b->question)
+        return a->question < b->question ? -1 : 1;
+    return bytes_compare(a->path, b->path);
+}
+
+static void sort_and_deduplicate(struct proxy_lookups *q)
+{
+    size_t n = 0;
+    qsort(q->list, q->n, sizeof q->list[0], compare_lookups);
+    for (size_t i = 0; i < q->n; i++) {
+        if (n == 0 || compare_lookups(&q->list[n - 1], &q->list[i]) != 0)
+            q->list[n++] = q->list[i];
+    }
+    q->n = n;
 }
 
 /* Advance *size to the length of the next ancestor directory of `path`. Start with SIZE_MAX; the
@@ -109,18 +149,25 @@ void proxy_lookups_for_command(const struct access_user *u,
             add_lookup(ret,
                        (struct proxy_lookup){PROXY_LOOKUP_OWNER, path, pack_bytes(c->owner), 0});
     }
+    sort_and_deduplicate(ret);
 }
 
 /* ---- Authorization ---- */
 
+static int compare_with_fact(const void *lookup, const void *fact)
+{
+    const struct proxy_fact *f = fact;
+    return compare_lookups(
+        lookup, &(struct proxy_lookup){.question = f->question, .path = bytes_str(f->path)});
+}
+
 static const struct proxy_fact *
 fact_of(const struct proxy_facts *facts, enum proxy_lookup_type question, struct bytes path)
 {
-    for (size_t i = 0; i < facts->n; i++)
-        if (facts->list[i].question == question &&
-            bytes_equal(bytes_str(facts->list[i].path), path))
-            return &facts->list[i];
-    return NULL;
+    const struct proxy_lookup key = {.question = question, .path = path};
+    if (facts->n == 0)
+        return NULL;
+    return bsearch(&key, facts->list, facts->n, sizeof facts->list[0], compare_with_fact);
 }
 
 /* Check that all lookups succeeded. If the cluster denied one to the mount, the request is denied

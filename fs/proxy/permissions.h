@@ -60,8 +60,13 @@ struct proxy_lookups {
     size_t n;
 };
 
-/* List the lookups that are needed to authorize a command or a path query. The list may be empty.
- */
+/* Return true if a path, or the paths and the owner of a command, are within the limits of the lock
+ * table.  The lookups of any other request would not be bounded. */
+bool proxy_path_fits(struct bytes path);
+bool proxy_command_fits(const Hf__Command *c);
+
+/* List the lookups that are needed to authorize a command or a path query, sorted by type and path.
+ * The list may be empty. */
 void proxy_lookups_for_command(const struct access_user *u,
                                const Hf__Command *c,
                                struct proxy_lookups *ret_lookups);
@@ -80,7 +85,7 @@ struct proxy_fact {
 };
 
 struct proxy_facts {
-    struct proxy_fact *list;
+    struct proxy_fact *list; /* In the order of the lookups. */
     size_t n;
 };
 

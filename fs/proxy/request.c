@@ -17,6 +17,9 @@
 static const char refused[] =
     "through a mount's socket, only root or the mount's owner may send this request";
 static const char too_many[] = "too many requests are in flight on this connection";
+static const char too_long[] =
+    "the request has an invalid path or owner; a path may have 1023 bytes, 16 components and no "
+    "NUL byte, and an owner 128 bytes";
 
 static void forward(struct proxy_connection *l, struct bytes body)
 {
@@ -214,7 +217,7 @@ static bool authorize_first(struct proxy_connection *l, const struct proxy_facts
 {
     static const struct proxy_facts none;
     const struct proxy_request *q = TAILQ_FIRST(&l->requests);
-    struct proxy_lookups *lookups = xcalloc(1, sizeof *lookups);
+    struct proxy_lookups *lookups = xmalloc(sizeof *lookups);
     struct arena arena;
     Hf__Query room;
     Hf__Command acquire;
@@ -227,11 +230,13 @@ static bool authorize_first(struct proxy_connection *l, const struct proxy_facts
                          ? NULL
                          : (Hf__Command *)pack_parse(&arena, &hf__command__descriptor,
                                                      pack_bytes(frame->command));
-    if (c != NULL)
+    if (facts != NULL)
+        lookups->n = 0;
+    else if (c != NULL)
         proxy_lookups_for_command(&l->user, command_to_check(c, &acquire), lookups);
     else
         proxy_lookups_for_query(query_of(frame, &room), lookups);
-    bool known = facts != NULL || lookups->n == 0;
+    bool known = lookups->n == 0;
     if (!known) {
         proxy_check_begin(l, lookups);
     } else if (c != NULL) {
@@ -324,6 +329,8 @@ on_command(struct proxy_connection *l, Hf__ClientFrame *frame, Hf__Command *c, s
         forward_command(l, frame, c);
     } else if (!proxy_allows_command(c, &why)) {
         proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, why);
+    } else if (!proxy_command_fits(c)) {
+        proxy_fail(l, frame->id, HF__FAILURE__CODE__BAD_REQUEST, too_long);
     } else if (opens_and_acquires(c)) {
         enqueue(l, body);
     } else if (c->op == LOCK_OP_SESSION_OPEN) {
@@ -355,10 +362,12 @@ static void on_query(struct proxy_connection *l, Hf__ClientFrame *frame, struct 
     case HF__QUERY__WHAT__SHOW:
     case HF__QUERY__WHAT__LIST:
     case HF__QUERY__WHAT__HISTORY:
-        if (proxy_allows_query(frame->query))
-            enqueue(l, body);
-        else
+        if (!proxy_allows_query(frame->query))
             proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, refused);
+        else if (!proxy_path_fits(pack_bytes(frame->query->path)))
+            proxy_fail(l, frame->id, HF__FAILURE__CODE__BAD_REQUEST, too_long);
+        else
+            enqueue(l, body);
         break;
     default:
         proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, refused);

@@ -10,6 +10,8 @@
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
 
 static gid_t groups[] = {50, 60};
 static const struct access_user user = {.uid = 1000, .gid = 100, .groups = groups, .n_groups = 2};
@@ -240,6 +242,56 @@ static void ancestor_walk_stops_at_a_leading_slash(void **state)
     assert_int_equal(questions.n, 1); /* The root. */
 }
 
+static void paths_and_owners_beyond_the_limits_do_not_fit(void **state)
+{
+    char text[LOCK_PATH_BYTES_MAX + 1];
+    ProtobufCBinaryData path;
+    (void)state;
+    memset(text, 'a', sizeof text);
+    assert_true(proxy_path_fits(bytes_of(text, LOCK_PATH_BYTES_MAX)));
+    assert_false(proxy_path_fits(bytes_of(text, LOCK_PATH_BYTES_MAX + 1)));
+    assert_false(proxy_path_fits(bytes_of("a\0b", 3)));
+    Hf__Command c = acquire(&path, "1/2/3/4/5/6/7/8/9/10/11/12/13/14/15/16/17", "owner");
+    assert_false(proxy_command_fits(&c));
+    path.len -= 3;
+    c.owner = pack_binary(bytes_of(text, LOCK_OWNER_BYTES_MAX));
+    assert_true(proxy_command_fits(&c));
+    c.owner.len++;
+    assert_false(proxy_command_fits(&c));
+}
+
+static void each_directory_of_a_pool_is_looked_up_once_and_checked(void **state)
+{
+    static struct proxy_lookups lookups;
+    static struct proxy_fact list[PROXY_FACTS_MAX];
+    char names[LOCK_POOL_MAX][16];
+    ProtobufCBinaryData paths[LOCK_POOL_MAX];
+    const char *why;
+    (void)state;
+    Hf__Command c = acquire(paths, "", "owner");
+    for (c.n_paths = 0; c.n_paths < LOCK_POOL_MAX; c.n_paths++) {
+        (void)snprintf(names[c.n_paths], sizeof names[0], "d/%zu/x", 100 - c.n_paths);
+        paths[c.n_paths] = pack_binary(bytes_str(names[c.n_paths]));
+    }
+    proxy_lookups_for_command(&user, &c, &lookups);
+    assert_int_equal(lookups.n, 2 + 3 * LOCK_POOL_MAX);
+    const struct proxy_facts facts = {list, lookups.n};
+    for (size_t i = 0; i < facts.n; i++) {
+        list[i] =
+            (struct proxy_fact)DIRECTORY(pack_text(pack_binary(lookups.list[i].path)), 0, 0777);
+        list[i].question = lookups.list[i].question;
+    }
+    assert_int_equal(proxy_authorize_command(&user, &facts, &c, &why), PROXY_ALLOW);
+    for (size_t i = 0; i < facts.n; i++) {
+        list[i].perm = 0666;
+        if (strchr(list[i].path, 'x') == NULL)
+            assert_int_equal(proxy_authorize_command(&user, &facts, &c, &why), PROXY_DENY);
+        list[i].perm = 0777;
+    }
+    for (size_t i = 0; i < facts.n; i++)
+        free(list[i].path);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -251,6 +303,8 @@ int main(void)
         cmocka_unit_test(user_cannot_act_as_another_users_lock_owner),
         cmocka_unit_test(user_can_release_only_own_locks),
         cmocka_unit_test(other_operations_are_denied),
+        cmocka_unit_test(paths_and_owners_beyond_the_limits_do_not_fit),
+        cmocka_unit_test(each_directory_of_a_pool_is_looked_up_once_and_checked),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
