@@ -28,8 +28,17 @@ struct proxy_pending_lookup {
     uint64_t token;   /* PROXY_LOOKUP_HOLD only. */
 };
 
-static void check_free(struct proxy_check *k)
+const struct proxy_facts *proxy_check_facts(const struct proxy_check *k)
 {
+    return k->n_in_flight == 0 ? &k->facts : NULL;
+}
+
+void proxy_check_end(struct proxy_connection *l)
+{
+    struct proxy_check *k = l->check;
+    if (k == NULL)
+        return;
+    l->check = NULL;
     for (size_t i = 0; i < k->facts.n; i++) {
         free(k->facts.list[i].path);
         buf_deinit(&k->pending[i].owner);
@@ -41,24 +50,27 @@ static void check_free(struct proxy_check *k)
 
 static int send_query(struct proxy_pending_lookup *a);
 
-/* Send the next queries, or pass the facts on if none is left. */
-static void check_continue(struct proxy_check *k)
+static void send_queries(struct proxy_check *k)
 {
-    struct proxy_connection *l = k->link;
     while (k->n_sent < k->facts.n && k->n_in_flight < IN_FLIGHT_MAX && !k->has_failed &&
-           !l->closed) {
+           !k->link->closed) {
         struct proxy_pending_lookup *a = &k->pending[k->n_sent++];
         a->fact->status = send_query(a);
         k->has_failed = a->fact->status != 0;
         k->n_in_flight += a->fact->status == 0;
     }
+}
+
+static void lookup_done(struct proxy_check *k, int status)
+{
+    struct proxy_connection *l = k->link;
+    k->has_failed |= status != 0;
+    k->n_in_flight--;
+    send_queries(k);
     if (k->n_in_flight > 0)
         return;
-    if (!l->closed) {
-        l->check = NULL;
-        proxy_checked(l, &k->facts);
-    }
-    check_free(k);
+    proxy_requests_run(l);
+    proxy_connection_pace(l);
     proxy_connection_unref(l);
 }
 
@@ -125,9 +137,7 @@ static void on_response(void *arg, const struct client_reply *reply)
     } else if (reply->status == 0) {
         learn_owners(a, q->nodes[0]);
     }
-    a->check->has_failed |= f->status != 0;
-    a->check->n_in_flight--;
-    check_continue(a->check);
+    lookup_done(a->check, f->status);
 }
 
 static int send_query(struct proxy_pending_lookup *a)
@@ -147,7 +157,6 @@ static int send_query(struct proxy_pending_lookup *a)
 void proxy_check_begin(struct proxy_connection *l, const struct proxy_lookups *lookups)
 {
     struct proxy_check *k = xcalloc(1, sizeof *k);
-    l->n_refs++;
     l->check = k;
     k->link = l;
     k->facts.n = lookups->n;
@@ -162,5 +171,6 @@ void proxy_check_begin(struct proxy_connection *l, const struct proxy_lookups *l
         f->path = pack_text(pack_binary(q->path));
         f->status = -ECANCELED; /* Until the query is sent. */
     }
-    check_continue(k);
+    send_queries(k);
+    l->n_refs += k->n_in_flight > 0;
 }

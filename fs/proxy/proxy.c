@@ -25,9 +25,52 @@ unsigned proxy_flush(struct proxy *r)
     return r->n_sessions;
 }
 
+static void resume_first(struct proxy *r)
+{
+    struct proxy_connection *l = TAILQ_FIRST(&r->deferred);
+    TAILQ_REMOVE(&r->deferred, l, in_deferred);
+    l->is_deferred = false;
+    if (!l->closed && !l->far_paused && l->far != NULL)
+        stream_resume(l->far);
+    proxy_requests_run(l);
+    proxy_connection_pace(l);
+    proxy_connection_unref(l);
+}
+
+static void begin_turn(struct proxy *r)
+{
+    r->budget = (struct proxy_budget){.turn = r->budget.turn + 1};
+}
+
+static void on_idle(uv_idle_t *idle)
+{
+    struct proxy *r = idle->data;
+    begin_turn(r);
+    while (!TAILQ_EMPTY(&r->deferred) && r->budget.spent_bytes < PROXY_TURN_BYTES)
+        resume_first(r);
+    if (r->budget.spent_bytes == 0)
+        (void)uv_idle_stop(idle);
+}
+
+bool proxy_turn_admits(struct proxy_connection *l, size_t size_bytes)
+{
+    struct proxy *r = l->proxy;
+    if (proxy_budget_spend(&r->budget, &l->budget, size_bytes))
+        return true;
+    if (!l->is_deferred) {
+        l->is_deferred = true;
+        l->n_refs++;
+        TAILQ_INSERT_TAIL(&r->deferred, l, in_deferred);
+        (void)uv_idle_start(&r->idle, on_idle); /* Never fails. */
+    }
+    return false;
+}
+
 static void on_prepare(uv_prepare_t *prepare)
 {
     struct proxy *r = prepare->data;
+    if (!uv_is_active((uv_handle_t *)&r->idle))
+        begin_turn(r);
     unsigned n_sessions = proxy_flush(r);
     if (r->serves_all) /* Otherwise the clients may still be reconnecting. */
         crash_context()->n_socket_sessions = n_sessions;
@@ -120,12 +163,14 @@ struct proxy *proxy_open(struct fs *fs, const struct proxy_config *config)
         tls == NULL && !fs->options->is_local && strstr(fs->options->source, "unix:") == NULL;
     r->read_only = has_word(&fs->options->fuse, "ro");
     LIST_INIT(&r->links);
+    TAILQ_INIT(&r->deferred);
     stream_hub_init(&r->hub, fs->loop);
     stream_hub_set_tls(&r->hub, tls);
-    (void)uv_pipe_init(fs->loop, &r->server, 0); /* These three calls cannot fail. */
+    (void)uv_pipe_init(fs->loop, &r->server, 0); /* These four calls cannot fail. */
     (void)uv_prepare_init(fs->loop, &r->prepare);
+    (void)uv_idle_init(fs->loop, &r->idle);
     (void)uv_timer_init(fs->loop, &r->sweep);
-    r->server.data = r->prepare.data = r->sweep.data = r;
+    r->server.data = r->prepare.data = r->idle.data = r->sweep.data = r;
     fs->socket = config->path;
     int status = uv_pipe_open(&r->server, config->listen_fd);
     if (status < 0) {
@@ -170,6 +215,9 @@ void proxy_close(struct proxy *r)
     r->fs->socket = NULL;
     while ((l = LIST_FIRST(&r->links)) != NULL)
         proxy_connection_close(l);
+    while (!TAILQ_EMPTY(&r->deferred))
+        resume_first(r); /* Only frees a closed connection. */
+    uv_close((uv_handle_t *)&r->idle, NULL);
     uv_close((uv_handle_t *)&r->server, NULL);
     uv_close((uv_handle_t *)&r->prepare, NULL);
     uv_close((uv_handle_t *)&r->sweep, NULL);

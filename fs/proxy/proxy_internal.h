@@ -48,7 +48,10 @@ struct proxy {
     struct stream_hub hub;
     uv_pipe_t server;
     uv_prepare_t prepare; /* Flushes output before the event loop blocks. */
+    uv_idle_t idle;       /* Resumes the deferred connections. */
     uv_timer_t sweep;
+    struct proxy_budget budget;
+    TAILQ_HEAD(, proxy_connection) deferred; /* Connections that wait for a later turn. */
     LIST_HEAD(, proxy_connection) links;
     struct proxy_quota quota;
     unsigned n_sessions;         /* Connections whose session_ttl_ms is set. */
@@ -91,9 +94,13 @@ struct proxy_awaited {
 
 struct proxy_connection {
     LIST_ENTRY(proxy_connection) entry;
+    TAILQ_ENTRY(proxy_connection) in_deferred;
+    bool is_deferred;
+    struct proxy_budget budget;
     struct proxy *proxy;
     struct access_user user;
-    /* Reference count: one until the connection closes, and one while permission lookups run. */
+    /* Reference count: one until the connection closes, and one while permission lookups run or
+     * while it is deferred. */
     unsigned n_refs;
     struct stream *near; /* The connection to the client. */
     struct stream *far;  /* The connection to the node; NULL until established. */
@@ -111,12 +118,18 @@ struct proxy_connection {
     uint64_t stuck_ms;
     TAILQ_HEAD(, proxy_request) requests;
     unsigned n_requests;
-    /* The running permission lookups for the first queued request, or NULL. */
+    /* The permission lookups for the first queued request, or NULL. Owned. */
     struct proxy_check *check;
     struct proxy_awaited awaited[PROXY_AWAITED_MAX];
     unsigned n_awaited;
     uint64_t n_ids; /* Number of proxy frame IDs assigned. */
 };
+
+/* ---- proxy.c ---- */
+
+/* Return true if this turn of the event loop has room for one of the connection's frames.
+ * Otherwise a later turn resumes the connection's streams and its queued requests. */
+bool proxy_turn_admits(struct proxy_connection *l, size_t size_bytes);
 
 /* ---- connection.c ------------------------------------------------------------------------- */
 
@@ -147,16 +160,21 @@ bool proxy_legacy_admits(const struct proxy_connection *l, const Hf__ClientHello
 int proxy_request(struct proxy_connection *l, struct bytes body);
 
 /* Authorize and forward the client's queued requests until one has to wait for permission
- * lookups. */
+ * lookups or for a later turn. */
 void proxy_requests_run(struct proxy_connection *l);
 void proxy_requests_clear(struct proxy_connection *l);
 
 /* ---- lookup.c ------------------------------------------------------------------------ */
 
 /* Start the cluster queries that are needed to authorize the client's first queued request.
- * proxy_checked() is called with the results. */
+ * When they have completed, proxy_requests_run() is called. */
 void proxy_check_begin(struct proxy_connection *l, const struct proxy_lookups *lookups);
-void proxy_checked(struct proxy_connection *l, const struct proxy_facts *facts);
+
+/* Return the results of the lookups, or NULL if they have not completed. */
+const struct proxy_facts *proxy_check_facts(const struct proxy_check *k);
+
+/* Free the connection's completed lookups, if it has any. */
+void proxy_check_end(struct proxy_connection *l);
 
 /* ---- response.c ----------------------------------------------------------------------- */
 

@@ -64,3 +64,15 @@ void proxy_quota_release(struct proxy_quota *q, uid_t uid)
         free(u);
     }
 }
+
+bool proxy_budget_spend(struct proxy_budget *all, struct proxy_budget *own, size_t size_bytes)
+{
+    size_t cost = size_bytes + PROXY_FRAME_OVERHEAD;
+    if (own->turn != all->turn)
+        *own = (struct proxy_budget){.turn = all->turn};
+    if (all->spent_bytes >= PROXY_TURN_BYTES && own->spent_bytes + cost > PROXY_TURN_OWN_BYTES)
+        return false;
+    all->spent_bytes += cost;
+    own->spent_bytes += cost;
+    return true;
+}

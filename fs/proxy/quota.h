@@ -1,4 +1,4 @@
-/* Limits on the connections to the mount's socket.
+/* Limits on the connections to the mount's socket, and on their work in one turn.
  *
  * Each connection takes two descriptors, and all connections together may take half of the
  * descriptor limit.  One user may have half of the connections, up to PROXY_QUOTA_USER_MAX.  A
@@ -10,6 +10,7 @@
 #ifndef HOLDFAST_FS_PROXY_QUOTA_H
 #define HOLDFAST_FS_PROXY_QUOTA_H
 
+#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
@@ -36,5 +37,23 @@ char *proxy_quota_acquire(struct proxy_quota *q, uid_t uid);
 
 /* Stop counting a connection that proxy_quota_acquire() admitted. */
 void proxy_quota_release(struct proxy_quota *q, uid_t uid);
+
+/* ---- The budget of one turn of the event loop ----
+ *
+ * A turn handles frames until they add up to PROXY_TURN_BYTES.  After that, each connection may
+ * still handle a few small frames, so that busy clients do not delay another client's keepalive. */
+
+#define PROXY_TURN_BYTES     (32u * 1024u)
+#define PROXY_TURN_OWN_BYTES 1024u
+#define PROXY_FRAME_OVERHEAD 128u /* What a frame counts in addition to its size. */
+
+/* What all connections, or one connection, have spent. */
+struct proxy_budget {
+    uint64_t turn;
+    size_t spent_bytes;
+};
+
+/* Count a frame in the turn `all->turn`.  Return: false if the frame must wait for a later turn. */
+bool proxy_budget_spend(struct proxy_budget *all, struct proxy_budget *own, size_t size_bytes);
 
 #endif

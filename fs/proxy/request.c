@@ -108,6 +108,7 @@ static void drop_first(struct proxy_connection *l)
     struct proxy_request *q = TAILQ_FIRST(&l->requests);
     TAILQ_REMOVE(&l->requests, q, entry);
     l->n_requests--;
+    proxy_check_end(l);
     free(q);
 }
 
@@ -211,9 +212,8 @@ static const Hf__Query *query_of(const Hf__ClientFrame *frame, Hf__Query *room)
 
 /* Authorize the first queued request.
  *
- * @facts: the lookup results; NULL if no lookup has run yet.
- * Return: false if lookups were needed and have been started. */
-static bool authorize_first(struct proxy_connection *l, const struct proxy_facts *facts)
+ * @facts: the lookup results; if NULL, the request may stay queued while lookups run. */
+static void authorize_first(struct proxy_connection *l, const struct proxy_facts *facts)
 {
     static const struct proxy_facts none;
     const struct proxy_request *q = TAILQ_FIRST(&l->requests);
@@ -250,21 +250,17 @@ static bool authorize_first(struct proxy_connection *l, const struct proxy_facts
     free(lookups);
     if (known)
         drop_first(l);
-    return known;
 }
 
 void proxy_requests_run(struct proxy_connection *l)
 {
-    while (!l->closed && l->check == NULL && !TAILQ_EMPTY(&l->requests))
-        if (!authorize_first(l, NULL))
-            break;
-}
-
-void proxy_checked(struct proxy_connection *l, const struct proxy_facts *facts)
-{
-    (void)authorize_first(l, facts);
-    proxy_requests_run(l);
-    proxy_connection_pace(l);
+    const struct proxy_request *q;
+    while (!l->closed && (q = TAILQ_FIRST(&l->requests)) != NULL) {
+        const struct proxy_facts *facts = l->check != NULL ? proxy_check_facts(l->check) : NULL;
+        if ((l->check != NULL && facts == NULL) || !proxy_turn_admits(l, q->size))
+            return;
+        authorize_first(l, facts);
+    }
 }
 
 /* ---- Incoming requests ---- */

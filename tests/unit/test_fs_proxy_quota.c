@@ -64,11 +64,33 @@ static void test_busy_users_leave_a_reserve(void **state)
         release(&q, uid, expected[uid]);
 }
 
+static unsigned count_frames(struct proxy_budget *all, struct proxy_budget *own, size_t size_bytes)
+{
+    unsigned n = 0;
+    while (n < 100000 && proxy_budget_spend(all, own, size_bytes))
+        n++;
+    return n;
+}
+
+static void test_turn_admits_one_large_frame_and_a_few_small_ones_per_client(void **state)
+{
+    struct proxy_budget all = {.turn = 1}, busy = {0}, other = {0};
+    (void)state;
+    assert_int_equal(count_frames(&all, &busy, 65536), 1);
+    assert_int_equal(count_frames(&all, &busy, 0), 0);
+    assert_int_equal(count_frames(&all, &other, 65536), 0);
+    assert_int_equal(count_frames(&all, &other, 32), 6);
+    all = (struct proxy_budget){.turn = 2};
+    assert_int_equal(count_frames(&all, &other, 0), 256);
+    assert_int_equal(count_frames(&all, &busy, 32), 6);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_one_user_gets_an_eighth_of_the_descriptors),
         cmocka_unit_test(test_busy_users_leave_a_reserve),
+        cmocka_unit_test(test_turn_admits_one_large_frame_and_a_few_small_ones_per_client),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
