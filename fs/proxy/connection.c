@@ -216,6 +216,8 @@ static int on_far_frame(void *arg, struct bytes body)
         on_node_hello(l, body);
         return 0;
     }
+    if (!proxy_turn_admits(l, body.size))
+        return STREAM_LATER;
     struct active_request outer = crash_context_enter(REQUEST_SOCKET, l->user.uid, "response");
     check_for_members(l->proxy, body);
     if (!proxy_intercept_response(l, body))
@@ -249,6 +251,7 @@ static void on_dialed(void *arg, int status, struct stream *s)
     l->dial = NULL;
     if (status == 0) {
         l->far = s;
+        stream_share(s);
         status = stream_start(s, &far_ops, l, FRAME_NODE_BYTES_MAX, USER_TIMEOUT_MS);
     }
     if (status < 0) {
@@ -418,6 +421,8 @@ static void on_hello(struct proxy_connection *l, const Hf__ClientHello *h)
 static int handle_frame(struct proxy_connection *l, struct bytes body)
 {
     if (l->hello.size > 0) {
+        if (!proxy_turn_admits(l, body.size))
+            return STREAM_LATER;
         int r = proxy_request(l, body);
         if (r == 0)
             proxy_connection_pace(l);
@@ -503,6 +508,7 @@ void proxy_connection_accept(struct proxy *r, uv_stream_t *server)
     l->began_ms = uv_now(r->hub.loop);
     TAILQ_INIT(&l->requests);
     l->near = stream_new(&r->hub, true, TLS_SERVER);
+    stream_share(l->near);
     LIST_INSERT_HEAD(&r->links, l, entry);
     int status = uv_accept(server, stream_handle(l->near));
     if (status == 0)
