@@ -32,8 +32,9 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#define MESSAGES_MAX 64u   /* Requests to read before yielding to the event loop. */
-#define TAKEN_MAX    4096u /* Requests to read when a caller drains the kernel's queue. */
+#define READING_NS   (4 * NS_PER_MS) /* Time for requests before yielding to the event loop. */
+#define MESSAGES_MAX 64u             /* Requests to read before yielding to the event loop. */
+#define TAKEN_MAX    4096u           /* Requests to read when a caller drains the kernel's queue. */
 
 /* An isolated request runs alone until its reply, which takes a round trip or more.  A wait for a
  * lock may never get one, and so has less time. */
@@ -190,7 +191,8 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     c->fs->on_wake(c->fs->arg);
     bool is_busy = c->n_turns - c->read_turn <= 1;
     c->read_turn = c->n_turns;
-    for (unsigned i = 0; i < MESSAGES_MAX; i++) {
+    uint64_t until_ns = now() + READING_NS;
+    for (unsigned i = 0; i < MESSAGES_MAX && (i == 0 || now() < until_ns); i++) {
         int r = inflight_read(c->inflight, &message);
         if (r == -EAGAIN)
             return;
