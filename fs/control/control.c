@@ -79,7 +79,7 @@ static void reply_entry(fuse_req_t req, enum control_file file)
 {
     struct fuse_entry_param e = {.ino = CONTROL_NUMBER(file)};
     stat_of(fuse_request_fs(req)->control, file, &e.attr);
-    report_snapshot_on_lookup(&fuse_request_fs(req)->control->snapshots[file], &e);
+    report_snapshot_on_lookup(&fuse_request_fs(req)->control->texts[file].snapshot, &e);
     (void)fs_reply_entry(req, &e); /* These inodes are permanent, so lookups are not counted. */
 }
 

@@ -51,6 +51,13 @@ enum control_file {
     CONTROL_FILES,
 };
 
+/* The text that the open handles of an inode share.  Only the record of the first reader contains
+ * it, so that an open does not save a copy for every reader. */
+struct control_text {
+    struct report_snapshot snapshot; /* Must be first. */
+    LIST_HEAD(, control_handle) readers;
+};
+
 /* An open file or directory in `.holdfast/`. */
 struct control_handle {
     struct saved saved; /* Must be first: control_record.c casts it to the handle. */
@@ -70,6 +77,7 @@ struct control_handle {
     /* The copy of the file's text that serves sendfile(2) and splice(2), shared by the inode's open
      * handles; NULL if this handle does not use it. */
     struct report_snapshot *snapshot;
+    LIST_ENTRY(control_handle) in_readers; /* While `snapshot` is set. */
     /* The FUSE OPEN request whose reply is delayed until report_snapshot_publish() has given the
      * kernel the file's size. Invalid at other times. */
     fuse_req_t open_request;
@@ -79,15 +87,17 @@ struct control_handle {
     struct event_reader reader; /* Read position in `.holdfast/events`. */
     /* For `.holdfast/events`: a caller may be blocked in poll(2). */
     bool wants_wakeup;
-    uint64_t poll_number; /* The kernel's handle of the most recent poller. */
-    UT_hash_handle hh;    /* In control.handles. */
+    LIST_ENTRY(control_handle) in_pollers; /* While `wants_wakeup` is set. */
+    uint64_t poll_number;                  /* The kernel's handle of the most recent poller. */
+    UT_hash_handle hh;                     /* In control.handles. */
 };
 
 struct control_events {
     /* Must be first. The record for a restarted daemon exists only while events are recorded. */
     struct saved saved;
     struct event_log log;
-    unsigned n_open; /* Number of open handles. */
+    LIST_HEAD(, control_handle) pollers; /* The handles that the next line wakes. */
+    unsigned n_open;                     /* Number of open handles. */
     /* Events are being recorded, because `.holdfast/events` is open or was closed recently. */
     bool active;
     struct subscriber subscriber;
@@ -103,7 +113,7 @@ struct control_view {
     uint64_t number;    /* FUSE node ID; the key of control.views. */
     char *key;          /* The path, with a trailing slash for a directory. Owned. */
     struct stat attr;   /* Attributes from the last lookup. */
-    struct report_snapshot snapshot;
+    struct control_text text;
     uint64_t n_lookups; /* The kernel's lookup count. */
     UT_hash_handle hh;
     UT_hash_handle hh_key;
@@ -117,7 +127,7 @@ struct control {
     struct control_view *views;        /* The inodes below `locks`: hash table by number. */
     struct control_view *views_by_key; /* The inodes below `locks`: hash table by `key`. */
     uint64_t n_views_made;
-    struct report_snapshot snapshots[CONTROL_FILES];
+    struct control_text texts[CONTROL_FILES];
     struct control_events events;
     uint64_t session_id; /* The mount's most recent session; 0 if none. */
     uint64_t term;       /* Raft term in a node's last response to a status query; 0 if none. */
@@ -153,6 +163,11 @@ void control_open(fuse_req_t req, fuse_ino_t node, enum control_file file, char 
  * @error: 0, or a positive errno. */
 void control_open_done(fuse_req_t req, struct control_handle *h, const struct buf *text, int error);
 void control_read(fuse_req_t req, struct control_handle *h, size_t size, off_t off);
+/* Make the handle a reader of @snapshot, a result of control_snapshot(), or of none. */
+void control_handle_attach(struct control_handle *h, struct report_snapshot *snapshot);
+void control_handle_detach(struct control_handle *h);
+/* Return true if the handle's record contains the text of its snapshot. */
+bool control_handle_saves_text(const struct control_handle *h);
 void control_release(fuse_req_t req, struct control_handle *h);
 void control_handle_unref(struct control_handle *h);
 /* Mark the handle as modified, so that it is saved again for a restarted daemon. */

@@ -47,7 +47,8 @@ static void pack_handle(const struct saved *s, struct buf *out)
     m.gap_at = h->reader.gap_at;
     m.poll = h->poll_number;
     m.node = h->node;
-    m.snapshot = pack_binary(report_snapshot_text(h->open_error == 0 ? h->snapshot : NULL));
+    m.snapshot =
+        pack_binary(report_snapshot_text(control_handle_saves_text(h) ? h->snapshot : NULL));
     pack_add(out, &m.base);
 }
 
@@ -121,8 +122,10 @@ static bool take_handle(void *arg, const ProtobufCMessage *message, uint64_t pla
     h->poll_number = m->poll;
     h->node = m->node;
     struct report_snapshot *snapshot = control_snapshot(c, h->node);
-    if (snapshot != NULL && m->snapshot.len > 0)
+    if (snapshot != NULL && m->snapshot.len > 0) {
+        control_handle_attach(h, snapshot);
         report_snapshot_attach(snapshot, &h->snapshot, pack_bytes(m->snapshot));
+    }
     return true;
 }
 
@@ -151,6 +154,11 @@ int control_restore(struct fs *fs)
     saved_restore(&fs->saved, SAVED_CONTROL_EVENTS, &saved__control_events__descriptor, take_events,
                   c);
     saved_restore(&fs->saved, SAVED_CONTROL_FILE, &saved__control_file__descriptor, take_handle, c);
+    for (struct control_handle *h = c->handles; h != NULL; h = h->hh.next) {
+        struct report_snapshot *snapshot = control_snapshot(c, h->node);
+        if (snapshot != NULL && snapshot->n_readers > 0)
+            control_handle_attach(h, snapshot);
+    }
     return 0;
 }
 

@@ -24,11 +24,13 @@ static struct control *of_follower(struct subscriber *f)
 
 /* ---- Lines ------------------------------------------------------------------------------ */
 
-static void wake(struct control_handle *h)
+static void set_wants_wakeup(struct control_handle *h, bool wants_wakeup)
 {
-    if (h->wants_wakeup)
-        fs_notify_poll(h->control->fs, h->poll_number);
-    h->wants_wakeup = false; /* The kernel polls again before the caller blocks again. */
+    if (wants_wakeup && !h->wants_wakeup)
+        LIST_INSERT_HEAD(&h->control->events.pollers, h, in_pollers);
+    if (!wants_wakeup && h->wants_wakeup)
+        LIST_REMOVE(h, in_pollers);
+    h->wants_wakeup = wants_wakeup;
 }
 
 static void add_line(struct control *c, const struct buf *line)
@@ -38,8 +40,10 @@ static void add_line(struct control *c, const struct buf *line)
     c->events.time_ms = control_wall_ms();
     c->events.n_lines++;
     saved_changed(&c->fs->saved, &c->events.saved);
-    for (h = c->handles; h != NULL; h = h->hh.next)
-        wake(h);
+    while ((h = LIST_FIRST(&c->events.pollers)) != NULL) {
+        fs_notify_poll(c->fs, h->poll_number);
+        set_wants_wakeup(h, false); /* The kernel polls again before the caller blocks again. */
+    }
 }
 
 static void begin_line(struct buf *line, const char *event)
@@ -180,6 +184,7 @@ void control_events_opened(struct control *c)
 void control_events_closed(struct control *c, struct control_handle *h)
 {
     struct control_events *e = &c->events;
+    set_wants_wakeup(h, false);
     event_reader_deinit(&h->reader);
     if (--e->n_open == 0 && !c->closed)
         (void)uv_timer_start(&e->linger, on_linger, LINGER_MS, 0); /* Never fails. */
@@ -205,7 +210,7 @@ void control_events_poll(fuse_req_t req, struct control_handle *h, bool wants_wa
 {
     bool more = event_log_has_more(&h->control->events.log, &h->reader);
     if (wants_wakeup) {
-        h->wants_wakeup = true;
+        set_wants_wakeup(h, true);
         h->poll_number = h->control->fs->current.poll_number;
         control_handle_changed(h);
     }

@@ -24,6 +24,38 @@ control_handle_new(struct control *c, uint64_t number, enum control_file file, c
     return h;
 }
 
+static struct control_handle *first_reader(const struct report_snapshot *snapshot)
+{
+    return LIST_FIRST(&((const struct control_text *)snapshot)->readers);
+}
+
+bool control_handle_saves_text(const struct control_handle *h)
+{
+    return h->snapshot != NULL && h->open_error == 0 && first_reader(h->snapshot) == h;
+}
+
+void control_handle_attach(struct control_handle *h, struct report_snapshot *snapshot)
+{
+    if (h->snapshot != NULL) /* A restarted daemon can receive an OPEN that it has restored. */
+        LIST_REMOVE(h, in_readers);
+    if (first_reader(snapshot) != NULL)
+        control_handle_changed(first_reader(snapshot));
+    report_snapshot_add_reader(snapshot, &h->snapshot);
+    LIST_INSERT_HEAD(&((struct control_text *)snapshot)->readers, h, in_readers);
+    control_handle_changed(h);
+}
+
+void control_handle_detach(struct control_handle *h)
+{
+    if (h->snapshot == NULL)
+        return;
+    if (first_reader(h->snapshot) == h && LIST_NEXT(h, in_readers) != NULL)
+        control_handle_changed(LIST_NEXT(h, in_readers));
+    LIST_REMOVE(h, in_readers);
+    report_snapshot_detach(&h->snapshot);
+    control_handle_changed(h);
+}
+
 static void add_metrics(struct control *c, struct buf *out)
 {
     process_stats_read(&c->process, NULL);
@@ -59,18 +91,13 @@ void control_open_done(fuse_req_t req, struct control_handle *h, const struct bu
     h->open_request = req;
     (void)request_id_keep(req);
     h->open_error = error; /* Programs expect a failed query to fail read(2), not open(2). */
-    if (error == 0) {
-        report_snapshot_attach(snapshot, &h->snapshot, bytes_of(text->data, text->size));
-    } else if (snapshot->n_readers == 0) {
+    if (error == 0 || snapshot->n_readers == 0) {
+        control_handle_attach(h, snapshot);
         /* With a cached size of 0, sendfile would send no READ and report an empty file. */
-        report_snapshot_attach(snapshot, &h->snapshot, bytes_str("\n"));
+        report_snapshot_attach(snapshot, &h->snapshot,
+                               error == 0 ? bytes_of(text->data, text->size) : bytes_str("\n"));
     }
-    /* The record of every reader contains the text. */
-    for (struct control_handle *other = h->control->handles; other != NULL;
-         other = other->hh.next) {
-        if (other == h || other->snapshot == snapshot)
-            control_handle_changed(other);
-    }
+    control_handle_changed(h);
     report_snapshot_publish(snapshot, h->control->fs, h->node, on_published, h);
 }
 
@@ -106,7 +133,7 @@ void control_handle_unref(struct control_handle *h)
     saved_end(&h->control->fs->saved, &h->saved);
     if (h->file == CONTROL_EVENTS)
         control_events_closed(h->control, h);
-    report_snapshot_detach(&h->snapshot);
+    control_handle_detach(h);
     buf_deinit(&h->text);
     control_locks_page_free(h->page);
     free(h->path);
@@ -139,7 +166,7 @@ void control_read(fuse_req_t req, struct control_handle *h, size_t size, off_t o
     if (h->open_error != 0) {
         (void)fs_reply_err(req, h->open_error);
         h->open_error = 0;
-        report_snapshot_detach(&h->snapshot);
+        control_handle_detach(h);
     } else if (h->file == CONTROL_EVENTS) {
         control_events_read(req, h, size, off);
     } else if (off != 0 && h->has_text) {

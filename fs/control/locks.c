@@ -67,13 +67,8 @@ static void view_free(struct control *c, struct control_view *v)
     HASH_DELETE(hh_key, c->views_by_key, v);
     saved_end(&c->fs->saved, &v->saved);
     /* An open handle can outlive this inode while an interrupted request is in flight. */
-    for (struct control_handle *h = c->handles; h != NULL && v->snapshot.n_readers > 0;
-         h = h->hh.next) {
-        if (h->snapshot == &v->snapshot) {
-            report_snapshot_detach(&h->snapshot);
-            control_handle_changed(h);
-        }
-    }
+    while (!LIST_EMPTY(&v->text.readers))
+        control_handle_detach(LIST_FIRST(&v->text.readers));
     free(v->key);
     free(v);
 }
@@ -123,9 +118,9 @@ struct report_snapshot *control_snapshot(struct control *c, fuse_ino_t node)
     struct control_view *v = view_find(c, node);
     uint64_t file = node - CONTROL_NUMBER(0);
     if (v != NULL)
-        return S_ISREG(v->attr.st_mode) ? &v->snapshot : NULL;
+        return S_ISREG(v->attr.st_mode) ? &v->text.snapshot : NULL;
     bool is_text = file > CONTROL_DIRECTORY && file < CONTROL_LOCKS && file != CONTROL_EVENTS;
-    return is_text ? &c->snapshots[file] : NULL;
+    return is_text ? &c->texts[file].snapshot : NULL;
 }
 
 /* Get the attributes that `.holdfast/locks` shows for a directory, file or lock in a cluster
@@ -182,7 +177,7 @@ static void reply_entry(struct view_lookup *l, const struct stat *attr)
     struct fuse_entry_param e = {.ino = v->number, .attr = *attr};
     v->attr = *attr;
     v->n_lookups++;
-    report_snapshot_on_lookup(&v->snapshot, &e);
+    report_snapshot_on_lookup(&v->text.snapshot, &e);
     saved_changed(&c->fs->saved, &v->saved);
     if (fs_reply_entry(request, &e) < 0)
         control_locks_forget(c, v->number, 1);

@@ -1,0 +1,81 @@
+"""Many readers, pollers or waiters do not multiply the mount's work for a request."""
+import contextlib
+import fcntl
+import os
+import re
+import select
+import threading
+
+from fs_control import control
+from fs_splice import by_sendfile, opened
+from fs_survives import kill
+from mountlib import acquire, daemon_pid, wait_until
+
+# seconds: 5
+OPTIONS = ""
+CREATE = os.O_RDWR | os.O_CREAT
+
+
+def number_in(path, key):
+    with open(path, encoding="utf-8") as f:
+        return int(re.search(rf"(?m)^{key}[:=]\s*(\d+)", f.read())[1])
+
+
+def test_readers_of_a_control_file_share_one_saved_text(m):
+    def saved_bytes():
+        return 1024 * number_in(f"/proc/{daemon_pid(m)}/status", "RssShmem")
+
+    n_readers = 500
+    with contextlib.ExitStack() as stack:
+        size = len(by_sendfile(stack.enter_context(opened(control(m, "metrics")))))
+        before = saved_bytes()
+        for _ in range(n_readers):
+            stack.enter_context(opened(control(m, "metrics")))
+        assert saved_bytes() - before < n_readers * size / 4
+
+
+def test_shared_text_survives_a_crash_after_its_newest_reader_has_closed(m):
+    path = control(m, "status")
+    with opened(path) as first, opened(path) as second:
+        with opened(path):
+            pass
+        os.stat(m.dir)
+        kill(m)
+        for fd in (first, second):
+            assert b"\nrestarts=0\n" in by_sendfile(fd)
+
+
+def test_poller_is_woken_once_until_it_polls_again(m):
+    def n_writes():
+        return number_in(f"/proc/{daemon_pid(m)}/io", "syscw")
+
+    n_pollers, n_ranges = 200, 100
+    with opened(m.path("polled"), CREATE) as holder, select.epoll() as poller, contextlib.ExitStack() as stack:
+        os.write(holder, b"text")
+        for _ in range(n_pollers):
+            poller.register(stack.enter_context(opened(m.path("polled"), os.O_WRONLY)), select.EPOLLIN)
+        fcntl.lockf(holder, fcntl.LOCK_EX, 1)
+        wait_until(lambda: len(poller.poll(0)) == n_pollers)
+        before = n_writes()
+        for i in range(1, n_ranges):
+            fcntl.lockf(holder, fcntl.LOCK_EX, 1, 2 * i)
+        assert n_writes() - before < n_pollers * n_ranges / 10
+
+
+def test_waiters_of_a_pinned_lease_get_its_lock_in_order(m):
+    path, n_waiters, order = m.path("pinned"), 50, []
+
+    def wait_for_lock(i):
+        with opened(path, os.O_RDWR) as fd:
+            fcntl.flock(fd, fcntl.LOCK_EX)
+            order.append(i)
+
+    holder = acquire(path)
+    os.write(holder, b"renew\n")
+    fcntl.flock(holder, fcntl.LOCK_EX)
+    for i in range(n_waiters):
+        threading.Thread(target=wait_for_lock, args=(i,), daemon=True).start()
+        wait_until(lambda: number_in(control(m, "status"), "waiters") == i + 1)
+    os.close(holder)
+    wait_until(lambda: len(order) == n_waiters)
+    assert order == sorted(order), order
