@@ -43,6 +43,7 @@ fs_pure_sources = files(
   'config/option_table.c',
   'core/owner_id.c',
   'core/path.c',
+  'core/subscriptions.c',
   'proxy/quota.c',
   'proxy/permissions.c',
   'state/record.c',
@@ -56,11 +57,11 @@ fs_lib = static_library(
   [fs_pure_sources, files('supervisor/watchdog.c', 'sys/blocked_threads.c', 'sys/kernel_lookup.c',
                           'sys/exit_set.c',
                           'sys/descriptors.c', 'sys/job.c', 'sys/open_files.c', 'sys/process.c', 'sys/user_names.c')],
-  dependencies: [auth_dep, telemetry_audit_dep, wire_dep],
+  dependencies: [auth_dep, telemetry_audit_dep, wire_dep, uv_dep],
 )
 fs_dep = declare_dependency(
   link_with: fs_lib,
-  dependencies: [auth_dep, telemetry_audit_dep, wire_dep],
+  dependencies: [auth_dep, telemetry_audit_dep, wire_dep, uv_dep],
 )
 
 # What a mount does, but for the kernel's channel, /proc, threads, and the daemon around it.
@@ -153,7 +154,6 @@ fs_logic_sources = files(
   'ops/symlink.c',
   'ops/table.c',
   'ops/xattr.c',
-  'core/subscriptions.c',
   'watch/poller.c',
   'sys/process_watch.c',
   'recovery/restore.c',

@@ -13,6 +13,9 @@ struct subscriptions_path {
      * none was sent yet. */
     uint64_t version;
     uint64_t left_ms; /* Loop time at which a subscriber last left. */
+    uint64_t turn_ms; /* Loop time of the turn that `n_calls` counts. */
+    unsigned n_calls;
+    bool has_missed; /* An event was dropped, so the subscribers are due SUBSCRIPTIONS_GAP. */
     UT_hash_handle hh;
 };
 
@@ -219,9 +222,12 @@ static void notify_begun(struct subscriptions *t)
     }
 }
 
+static void notify_missed(struct subscriptions *t);
+
 static void on_timer(uv_timer_t *timer)
 {
     struct subscriptions *t = timer->data;
+    notify_missed(t);
     if (t->drop_ms != 0 && now_ms(t) >= t->drop_ms)
         drop_unused(t, SUBSCRIPTIONS_LINGER_MS);
     else if (t->drop_ms != 0)
@@ -249,11 +255,35 @@ static void notify_path(struct subscriptions_path *p,
     while ((f = LIST_FIRST(&list)) != NULL) {
         LIST_REMOVE(f, link);
         LIST_INSERT_HEAD(&p->subscribers, f, link);
+        p->n_calls += event != NULL;
         if (event != NULL)
             f->on_event(f, event);
         else if (f->begun)
             f->on_news(f, news, index);
     }
+}
+
+static void notify_event(struct subscriptions *t, struct subscriptions_path *p, const Hf__Event *e)
+{
+    if (p->turn_ms != now_ms(t))
+        p->n_calls = 0;
+    p->turn_ms = now_ms(t);
+    if (p->n_calls < SUBSCRIPTIONS_CALLS_MAX) {
+        notify_path(p, e, SUBSCRIPTIONS_GAP, 0);
+        return;
+    }
+    p->has_missed = t->has_missed = true;
+    schedule(t, SUBSCRIPTIONS_BATCH_MS);
+}
+
+static void notify_missed(struct subscriptions *t)
+{
+    for (struct subscriptions_path *p = t->paths; t->has_missed && p != NULL; p = p->hh.next) {
+        if (p->has_missed)
+            notify_path(p, NULL, SUBSCRIPTIONS_GAP, 0);
+        p->has_missed = false;
+    }
+    t->has_missed = false;
 }
 
 static bool covers(struct bytes prefix, struct bytes path)
@@ -276,7 +306,7 @@ static void notify_ancestors(struct subscriptions *t,
         struct bytes prefix = bytes_of(p, n);
         struct subscriptions_path *at = boundary ? path_find(t, prefix) : NULL;
         if (at != NULL && (but == NULL || !covers(prefix, *but)))
-            notify_path(at, event, SUBSCRIPTIONS_GAP, 0);
+            notify_event(t, at, event);
     }
 }
 

@@ -10,6 +10,8 @@
  * - A subscriber is notified when its path becomes active (SUBSCRIPTIONS_BEGUN) and when events may
  *   have been missed (SUBSCRIPTIONS_GAP).  It must then reread the state, and misses no later
  *   event.
+ * - After SUBSCRIPTIONS_CALLS_MAX callbacks for one path, a turn of the event loop drops that path's
+ *   events, and SUBSCRIPTIONS_GAP follows.  Only a path with many subscribers reaches this limit.
  *
  * Events arrive once each, in log order.  Events of the mount's own session are delivered even
  * before SUBSCRIPTIONS_BEGUN.  All callbacks run on the event loop thread.  They may start and stop
@@ -26,6 +28,7 @@
 #define SUBSCRIPTIONS_BATCH_MS  20u
 #define SUBSCRIPTIONS_LINGER_MS 5000u
 #define SUBSCRIPTIONS_AGAIN_MS  500u
+#define SUBSCRIPTIONS_CALLS_MAX 16384u
 #define SUBSCRIPTIONS_PATHS_MAX CLIENT_PREFIXES_MAX
 
 enum subscriptions_status {
@@ -59,6 +62,7 @@ struct subscriptions {
     bool all;         /* The mount has asked the cluster for the events of all paths. */
     /* The subscribed paths have changed since they were last sent to the cluster. */
     bool changed;
+    bool has_missed;                  /* An event was dropped for one of the paths. */
     struct subscriptions_path *paths; /* uthash. */
     struct subscriber_list silent;    /* Subscribers that await SUBSCRIPTIONS_BEGUN. */
     /* Event loop time at which the set of watched paths was last sent to the cluster; 0: never. */

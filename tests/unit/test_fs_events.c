@@ -1,4 +1,5 @@
-/* Unit tests of fs/control/event_log.c, raftstore/wire/event_line.c and raftstore/base/fields.c. */
+/* Unit tests of fs/control/event_log.c, fs/core/subscriptions.c, raftstore/wire/event_line.c and
+ * raftstore/base/fields.c. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,6 +12,7 @@
 #include <string.h>
 
 #include "fs/control/event_log.h"
+#include "fs/core/subscriptions.h"
 #include "raftstore/base/fields.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/event_line.h"
@@ -344,6 +346,67 @@ static void test_log_survives_a_daemon_restart(void **state)
     event_log_clear(&l);
 }
 
+/* ---- Subscriptions ---- */
+
+static unsigned n_events, n_gaps;
+
+uint64_t client_watch(struct client *c, const char *const *prefixes, size_t n)
+{
+    (void)c, (void)prefixes, (void)n;
+    return 1;
+}
+
+static void count_event(struct subscriber *f, const Hf__Event *event)
+{
+    (void)f, (void)event;
+    n_events++;
+}
+
+static void count_gap(struct subscriber *f, enum subscriptions_status news, uint64_t index)
+{
+    (void)f, (void)index;
+    n_gaps += news == SUBSCRIPTIONS_GAP;
+}
+
+/* Deliver 1,000 events of one path in one turn, and then one in a later turn. */
+static void deliver_burst(unsigned n_subscribers)
+{
+    struct subscriber *subscribers = xcalloc(n_subscribers, sizeof *subscribers);
+    struct subscriptions t;
+    Hf__Event event = HF__EVENT__INIT;
+    uv_loop_t loop;
+    assert_int_equal(uv_loop_init(&loop), 0);
+    subscriptions_init(&t, &loop);
+    for (unsigned i = 0; i < n_subscribers; i++) {
+        subscribers[i] = (struct subscriber){.on_event = count_event, .on_news = count_gap};
+        subscriptions_start(&t, &subscribers[i], "job");
+    }
+    (void)uv_run(&loop, UV_RUN_DEFAULT);
+    subscriptions_on_watch(&t, 1, 1);
+    n_events = n_gaps = 0;
+    event.path = pack_binary(bytes_str("job"));
+    for (unsigned i = 0; i < 1000; i++)
+        subscriptions_on_event(&t, &event);
+    (void)uv_run(&loop, UV_RUN_DEFAULT);
+    subscriptions_on_event(&t, &event);
+    subscriptions_close(&t);
+    (void)uv_run(&loop, UV_RUN_DEFAULT);
+    subscriptions_deinit(&t);
+    assert_int_equal(uv_loop_close(&loop), 0);
+    free(subscribers);
+}
+
+static void test_burst_becomes_a_gap_only_for_a_path_with_many_subscribers(void **state)
+{
+    (void)state;
+    deliver_burst(10);
+    assert_int_equal(n_events, 10 * 1001);
+    assert_int_equal(n_gaps, 0);
+    deliver_burst(4096);
+    assert_int_equal(n_events, SUBSCRIPTIONS_CALLS_MAX + 4096);
+    assert_int_equal(n_gaps, 4096);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -355,6 +418,7 @@ int main(void)
         cmocka_unit_test(test_log_can_be_read_backwards),
         cmocka_unit_test(test_consecutive_gaps_are_both_reported),
         cmocka_unit_test(test_log_survives_a_daemon_restart),
+        cmocka_unit_test(test_burst_becomes_a_gap_only_for_a_path_with_many_subscribers),
     };
     return cmocka_run_group_tests_name("fs_events", tests, NULL, NULL);
 }
