@@ -150,6 +150,9 @@ struct fs {
     /* The highest ID of a FUSE request so far, and of one that was replayed after a restart. */
     uint64_t newest_unique, replayed_unique;
     LIST_HEAD(, lock_request) lock_requests; /* All flock and fcntl requests in progress. */
+    /* Waiters for a lock on a pinned lease that `wake_timer` will start again. */
+    TAILQ_HEAD(, lock_request) woken_requests;
+    uv_timer_t wake_timer;
     uint64_t n_lock_owners_made;
     /* Locks and leases that may have been lost and must be checked with the cluster. */
     struct revalidation_queue *revalidations;

@@ -69,7 +69,7 @@ static bool holds_lease(void *arg, uint64_t token)
 }
 
 /* Free the lease's inode if only the lease has kept it in the table, and restart its waiters. */
-static void on_lease_ended(void *arg, const struct lease *h)
+static void on_lease_ended(void *arg, struct lease *h)
 {
     struct fs *fs = arg;
     inode_forget(&fs->inodes, inode_hold_number(h->token), 0);
@@ -96,6 +96,9 @@ void fs_init(struct fs *fs,
     *fs = (struct fs){.loop = loop, .options = options, .cluster = cluster};
     saved_init(&fs->saved, records);
     LIST_INIT(&fs->frozen);
+    TAILQ_INIT(&fs->woken_requests);
+    (void)uv_timer_init(loop, &fs->wake_timer); /* Never fails. */
+    fs->wake_timer.data = fs;
     fs->loss = (struct loss_hooks){control_lock_lost, control_lease_lost, poll_wake, fence_change};
     fs->fences = fence_state_new();
     fs->grace.on_kill = job_signal_kill_overdue;

@@ -5,6 +5,9 @@
 
 #include <errno.h>
 
+/* Waiters that one turn of the event loop starts.  Each may examine all owners of its lease. */
+#define WAKES_MAX 16u
+
 struct lease *lease_lock_find_lease(const struct handle *h, uid_t uid, struct process_id process)
 {
     struct fs *fs = h->fs;
@@ -82,22 +85,42 @@ void lease_lock_end(struct lock_owner *l)
     lease_unref(lease);
 }
 
-void lease_lock_wake(struct fs *fs, const struct lease *lease)
+static void on_wake_timer(uv_timer_t *timer)
+{
+    struct fs *fs = timer->data;
+    struct lock_request *r;
+    for (unsigned n = 0; n < WAKES_MAX && (r = TAILQ_FIRST(&fs->woken_requests)) != NULL; n++) {
+        TAILQ_REMOVE(&fs->woken_requests, r, in_waiters);
+        TAILQ_INSERT_TAIL(&r->awaited_lease->lock_waiters, r, in_waiters);
+        r->is_woken = false;
+        flock_run_queue(r->lock_owner);
+    }
+    if (!TAILQ_EMPTY(
+            &fs->woken_requests)) /* Some versions of libuv run a timer of 0 immediately. */
+        (void)uv_timer_start(timer, on_wake_timer, 1, 0);
+}
+
+void lease_lock_wake(struct fs *fs, struct lease *lease)
 {
     struct lock_request *r;
-    if (lease->n_lock_waiters == 0)
+    if (TAILQ_EMPTY(&lease->lock_waiters) || fs->closed)
         return;
-    LIST_FOREACH(r, &fs->lock_requests, in_fs) {
-        if (r->awaited_lease == lease)
-            lock_request_set_timer(r, 0);
-    }
+    TAILQ_FOREACH(r, &lease->lock_waiters, in_waiters)
+        r->is_woken = true;
+    TAILQ_CONCAT(&fs->woken_requests, &lease->lock_waiters, in_waiters);
+    if (!uv_is_active((uv_handle_t *)&fs->wake_timer))
+        (void)uv_timer_start(&fs->wake_timer, on_wake_timer, 0, 0);
 }
 
 void lease_lock_stop_waiting(struct lock_request *r)
 {
     if (r->awaited_lease == NULL)
         return;
-    r->awaited_lease->n_lock_waiters--;
+    if (r->is_woken)
+        TAILQ_REMOVE(&lock_request_fs(r)->woken_requests, r, in_waiters);
+    else
+        TAILQ_REMOVE(&r->awaited_lease->lock_waiters, r, in_waiters);
+    r->is_woken = false;
     lease_unref(r->awaited_lease);
     r->awaited_lease = NULL;
     if (r->timer.data != NULL)
@@ -136,7 +159,7 @@ static void lock(struct lock_request *r, struct lease *lease)
         return;
     }
     lease_ref(lease);
-    lease->n_lock_waiters++;
+    TAILQ_INSERT_TAIL(&lease->lock_waiters, r, in_waiters);
     r->awaited_lease = lease;
 }
 

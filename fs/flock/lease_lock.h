@@ -37,7 +37,7 @@ void lease_lock_stop_waiting(struct lock_request *r);
 void lease_lock_adopt(struct lock_owner *l, struct lease *lease);
 void lease_lock_end(struct lock_owner *l);
 
-/* Start the lease's waiters again in the next iteration of the event loop. */
-void lease_lock_wake(struct fs *fs, const struct lease *lease);
+/* Start the lease's waiters again, a few in each later turn of the event loop. */
+void lease_lock_wake(struct fs *fs, struct lease *lease);
 
 #endif

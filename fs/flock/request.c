@@ -367,4 +367,5 @@ static void on_close(struct lock_request *r)
 void flock_close(struct fs *fs)
 {
     visit_all(fs, on_close);
+    uv_close((uv_handle_t *)&fs->wake_timer, NULL);
 }

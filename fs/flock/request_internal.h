@@ -80,6 +80,8 @@ struct lock_request {
     struct lease *lease;
     /* The pinned lease whose other owner blocks the request (holds a reference), or NULL. */
     struct lease *awaited_lease;
+    bool is_woken; /* `in_waiters` is in fs.woken_requests instead of that lease's waiters. */
+    TAILQ_ENTRY(lock_request) in_waiters;
     /* Fires at the timeout, at the next deadlock check, or when an interrupted wait must give up
      * its queue position. Its `data` is NULL until the first use. */
     uv_timer_t timer;

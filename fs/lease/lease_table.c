@@ -155,6 +155,7 @@ static struct lease *lease_new(struct lease_table *t, const char *path, uint64_t
     h->table = t;
     h->at = path_get(t, path);
     h->n_refs = 1;
+    TAILQ_INIT(&h->lock_waiters);
     HASH_ADD(hh, t->by_token, token, sizeof h->token, h);
     TAILQ_INSERT_TAIL(&h->at->leases, h, in_path);
     saved_begin(t->saved, &h->saved, &lease_saved_type, 0);

@@ -49,7 +49,7 @@ struct lease {
     enum lease_state state;
     enum lease_use use;
     LIST_HEAD(, lock_owner) lockers; /* The flock and fcntl owners that a pinned lease backs. */
-    unsigned n_lock_waiters;         /* Requests that wait for one of `lockers`. */
+    TAILQ_HEAD(, lock_request) lock_waiters; /* Requests that wait for one of `lockers`. */
     bool is_unheld; /* The holder has exited, so the lease is released when `lockers` is empty. */
     uint64_t lock_token; /* For a reinstated lease: the token of the lock that it has replaced. */
     /* In state LEASE_RELEASING: a FUSE request caused the release and is waiting for it. */
@@ -136,7 +136,7 @@ struct lease_table {
     /* Called when an auto-renewed lease has no running holder left. */
     void (*on_holder_gone)(void *arg, struct lease *h);
     void (*on_lost)(void *arg, struct lease *h, struct loss_cause cause); /* May be NULL. */
-    void (*on_ended)(void *arg, const struct lease *h); /* Called for every lease; may be NULL. */
+    void (*on_ended)(void *arg, struct lease *h); /* Called for every lease; may be NULL. */
     /* Called when a lease is live again, and may have missed an event; may be NULL. */
     void (*on_not_released)(void *arg, const struct lease *h);
     void *arg;
