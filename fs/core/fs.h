@@ -139,6 +139,8 @@ struct fs {
     struct handle *handles_by_number; /* uthash: the open files, by number. */
     struct dir_handle *dir_handles;   /* uthash: the open directories, by number. */
     struct poller_list pollers;       /* One for each open file that was polled. */
+    TAILQ_HEAD(, poller) poll_queue;  /* Pollers that wait to query their lock. */
+    unsigned n_poll_queries;          /* Such queries in flight. */
     struct lock_file *lock_files;     /* uthash: files and names with local flock or fcntl locks. */
     struct lock_owner *lock_owners_by_text; /* uthash: lock owners, by owner string. */
     struct owner_index *owner_index;        /* Attached lock owners, by process. */

@@ -96,6 +96,7 @@ void fs_init(struct fs *fs,
     *fs = (struct fs){.loop = loop, .options = options, .cluster = cluster};
     saved_init(&fs->saved, records);
     LIST_INIT(&fs->frozen);
+    TAILQ_INIT(&fs->poll_queue);
     TAILQ_INIT(&fs->woken_requests);
     (void)uv_timer_init(loop, &fs->wake_timer); /* Never fails. */
     fs->wake_timer.data = fs;

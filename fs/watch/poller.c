@@ -14,10 +14,15 @@
 #include <stdlib.h>
 
 #define JEOPARDY_CHECK_MS 20u
+/* Thousands of pollers can need a query simultaneously.  The responses must not delay the mount's
+ * other requests, which use the same connection. */
+#define QUERIES_MAX 32u
 
 struct poller {
     struct handle *handle;
-    LIST_ENTRY(poller) link; /* In fs.pollers. */
+    LIST_ENTRY(poller) link;      /* In fs.pollers. */
+    TAILQ_ENTRY(poller) in_queue; /* In fs.poll_queue, while `is_queued`. */
+    bool is_queued;
     struct subscriber subscriber;
     bool wants_wakeup;    /* A caller has blocked in poll. */
     uv_timer_t *timer;    /* Detects an overdue lease renewal; NULL without a lease. */
@@ -83,11 +88,13 @@ static void wake(struct poller *p)
 {
     if (p->wants_wakeup && !p->handle->fs->closed)
         fs_notify_poll(p->handle->fs, p->handle->poll_number);
+    p->wants_wakeup = false; /* The kernel polls again before the caller blocks again. */
 }
 
 /* ---- Querying the lock ---- */
 
 static void query_lock(struct poller *p);
+static void send_queries(struct fs *fs);
 
 static void on_response(void *arg, const struct client_reply *reply)
 {
@@ -95,6 +102,8 @@ static void on_response(void *arg, const struct client_reply *reply)
     struct poller *p = h->poller;
     struct fs *fs = h->fs;
     bool answered = reply->status == 0 && reply->query != NULL && reply->query->n_nodes > 0;
+    fs->n_poll_queries--;
+    send_queries(fs);
     if (p == NULL) { /* The file was closed during the query. */
         handle_unref(fs, h);
         return;
@@ -122,13 +131,12 @@ static void on_response(void *arg, const struct client_reply *reply)
     handle_unref(fs, h);
 }
 
-static void query_lock(struct poller *p)
+static void send_query(struct poller *p)
 {
     struct handle *h = p->handle;
     struct fs *fs = h->fs;
     Hf__Query query = HF__QUERY__INIT;
-    p->query_again = p->in_flight;
-    if (p->in_flight || fs->failed || fs->closed)
+    if (fs->failed || fs->closed)
         return;
     query.what = HF__QUERY__WHAT__SHOW;
     struct target target = target_of_inode(h->inode);
@@ -141,7 +149,34 @@ static void query_lock(struct poller *p)
     }
     p->in_flight = true;
     p->query_index = h->seen_index;
+    fs->n_poll_queries++;
     handle_ref(h);
+}
+
+static void dequeue(struct poller *p)
+{
+    if (p->is_queued)
+        TAILQ_REMOVE(&p->handle->fs->poll_queue, p, in_queue);
+    p->is_queued = false;
+}
+
+static void send_queries(struct fs *fs)
+{
+    struct poller *p;
+    while (fs->n_poll_queries < QUERIES_MAX && (p = TAILQ_FIRST(&fs->poll_queue)) != NULL) {
+        dequeue(p);
+        send_query(p);
+    }
+}
+
+static void query_lock(struct poller *p)
+{
+    p->query_again = p->in_flight;
+    if (p->in_flight || p->is_queued)
+        return;
+    p->is_queued = true;
+    TAILQ_INSERT_TAIL(&p->handle->fs->poll_queue, p, in_queue);
+    send_queries(p->handle->fs);
 }
 
 static void on_news(struct subscriber *f, enum subscriptions_status news, uint64_t index)
@@ -289,6 +324,7 @@ static void poll_free(struct handle *h)
     struct poller *p = h->poller;
     h->poller = NULL;
     LIST_REMOVE(p, link);
+    dequeue(p);
     subscriptions_stop(&h->fs->subscriptions, &p->subscriber);
     stop_timer(p);
     free(p);
