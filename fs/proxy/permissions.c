@@ -46,6 +46,36 @@ bool proxy_is_own_owner(const struct access_user *u, struct bytes owner)
     return true;
 }
 
+static uint64_t take_varint(struct bytes in, size_t *at)
+{
+    const uint8_t *p = in.data;
+    uint64_t value = 0;
+    for (unsigned shift = 0; *at < in.size && shift < 64; shift += 7) {
+        value |= (uint64_t)(p[*at] & 0x7f) << shift;
+        if (p[(*at)++] < 0x80)
+            break;
+    }
+    return value;
+}
+
+bool proxy_frame_fits(struct bytes body)
+{
+    size_t at = 0;
+    for (unsigned n = 0; n < PROXY_FRAME_FIELDS_MAX && at < body.size; n++) {
+        uint64_t type = take_varint(body, &at) & 7, size = 0;
+        if (type == PROTOBUF_C_WIRE_TYPE_VARINT)
+            (void)take_varint(body, &at);
+        else if (type == PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED)
+            size = take_varint(body, &at);
+        else
+            size = type == PROTOBUF_C_WIRE_TYPE_64BIT ? 8 : 4;
+        if (size > body.size - at)
+            return false;
+        at += size;
+    }
+    return at == body.size;
+}
+
 bool proxy_path_fits(struct bytes path)
 {
     const char *text = path.data;

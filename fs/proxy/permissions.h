@@ -60,6 +60,11 @@ struct proxy_lookups {
     size_t n;
 };
 
+/* Return true if a packed ClientFrame has at most this many fields.  Parsing allocates a message for
+ * each repetition of the frame's body. */
+#define PROXY_FRAME_FIELDS_MAX 64u
+bool proxy_frame_fits(struct bytes body);
+
 /* Return true if a path, or the paths and the owner of a command, are within the limits of the lock
  * table.  The lookups of any other request would not be bounded. */
 bool proxy_path_fits(struct bytes path);

@@ -404,6 +404,8 @@ dispatch(struct proxy_connection *l, Hf__ClientFrame *frame, struct arena *arena
 int proxy_request(struct proxy_connection *l, struct bytes body)
 {
     struct arena arena;
+    if (!proxy_frame_fits(body))
+        return -EPROTO;
     arena_init(&arena);
     Hf__ClientFrame *frame =
         (Hf__ClientFrame *)pack_parse(&arena, &hf__client_frame__descriptor, body);

@@ -292,6 +292,20 @@ static void each_directory_of_a_pool_is_looked_up_once_and_checked(void **state)
         free(list[i].path);
 }
 
+static void frame_with_too_many_fields_does_not_fit(void **state)
+{
+    struct buf frame = BUF_INIT;
+    (void)state;
+    buf_add(&frame, "\x08\x81\x01", 3); /* The ID. */
+    for (unsigned n = 1; n < PROXY_FRAME_FIELDS_MAX; n++)
+        buf_add(&frame, "\x22\x02\x08\x01", 4); /* A query. */
+    assert_true(proxy_frame_fits(bytes_of(frame.data, frame.size)));
+    assert_false(proxy_frame_fits(bytes_of(frame.data, frame.size - 1)));
+    buf_add(&frame, "\x22\x00", 2);
+    assert_false(proxy_frame_fits(bytes_of(frame.data, frame.size)));
+    buf_deinit(&frame);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -304,6 +318,7 @@ int main(void)
         cmocka_unit_test(user_can_release_only_own_locks),
         cmocka_unit_test(other_operations_are_denied),
         cmocka_unit_test(paths_and_owners_beyond_the_limits_do_not_fit),
+        cmocka_unit_test(frame_with_too_many_fields_does_not_fit),
         cmocka_unit_test(each_directory_of_a_pool_is_looked_up_once_and_checked),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
