@@ -124,8 +124,6 @@ static void on_timer(uv_timer_t *timer)
     struct lock_request *r = timer->data;
     if (is_orphan(r)) {
         lock_request_cancel_orphan(r);
-    } else if (r->awaited_lease != NULL) {
-        flock_run_queue(r->lock_owner);
     } else if (r->check_after_ms == 0) {
         fail_early(r, ETIMEDOUT);
     } else if (fuse_request_waiting(&r->request)) {

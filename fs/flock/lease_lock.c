@@ -123,8 +123,6 @@ void lease_lock_stop_waiting(struct lock_request *r)
     r->is_woken = false;
     lease_unref(r->awaited_lease);
     r->awaited_lease = NULL;
-    if (r->timer.data != NULL)
-        (void)uv_timer_stop(&r->timer);
     lock_request_watch_tree(r);
 }
 
@@ -161,6 +159,8 @@ static void lock(struct lock_request *r, struct lease *lease)
     lease_ref(lease);
     TAILQ_INSERT_TAIL(&lease->lock_waiters, r, in_waiters);
     r->awaited_lease = lease;
+    if (r->timer.data != NULL) /* No tree lock can block this wait. */
+        (void)uv_timer_stop(&r->timer);
 }
 
 /* Return true if the cluster has no hold or command of the request's owner. */
