@@ -13,8 +13,9 @@
  * reason. These are the limits on the number of such connections and on their age. */
 #define SURPLUS_MAX 32u
 #define SURPLUS_MS  1000
-/* Batched events are sent as a frame once they exceed this size. */
-#define EVENTS_FRAME_BYTES (256u * 1024u)
+/* Batched events are sent as a frame once they exceed this size.  A client handles a whole frame in
+ * one turn of its event loop. */
+#define EVENTS_FRAME_BYTES (32u * 1024u)
 
 static void requests_orphan(struct conn *c)
 {
