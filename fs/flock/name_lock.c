@@ -130,11 +130,16 @@ uint64_t name_lock_former_file(const struct fs *fs, const Hf__Node *node)
 
 static bool has_other_holder(const struct lock_owner *l)
 {
-    FOREACH_OWNER(other, l->file) {
+    /* An unlink releases owners in list order, so the next holder usually follows `l`. */
+    for (const struct lock_owner *other = l;;) {
+        other = LIST_NEXT(other, in_file);
+        if (other == NULL)
+            other = lock_file_first(l->file);
+        if (other == l)
+            return false;
         if (other->handle != l->handle && lock_owner_holds(other))
             return true;
     }
-    return false;
 }
 
 static bool has_unlinked_handle(const struct fs *fs, const struct inode *inode)

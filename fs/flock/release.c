@@ -4,6 +4,7 @@
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
 #include "fs/core/target.h"
+#include "fs/flock/name_lock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
@@ -218,4 +219,39 @@ void flock_release_owner(struct lock_owner *l)
     }
     flock_send_release(l, 0, RANGE_END);
     lock_owner_reset_text(l);
+}
+
+/* Return true if a search by target that finds `b` would also find `a`, given the same process. */
+static bool holds_alike(const struct lock_owner *a, const struct lock_owner *b)
+{
+    return lock_owner_holds(a) && a->covered_by == NULL && a->covers == NULL &&
+           a->handle->inode == b->handle->inode && a->scope == b->scope && a->place == b->place &&
+           a->by_path == b->by_path && target_same_name(lock_owner_target(a), lock_owner_target(b));
+}
+
+void flock_release_alike(struct lock_owner *first,
+                         uid_t uid,
+                         const struct lineage *caller,
+                         bool unlinks)
+{
+    struct lock_owner **list = NULL;
+    size_t n = 0, n_alloc = 0;
+    FOREACH_OWNER(l, first->handle != NULL ? first->file : NULL) {
+        if (l == first || !holds_alike(l, first) || !lock_owner_authorized(l, uid, caller))
+            continue;
+        list = xgrow(list, n, &n_alloc, sizeof(struct lock_owner *));
+        list[n++] = l;
+        lock_owner_ref(l); /* Releasing one owner can drop another. */
+    }
+    if (unlinks)
+        name_lock_unlink(first);
+    flock_release_owner(first);
+    for (size_t i = 0; i < n; i++) {
+        if (unlinks && lock_owner_holds(list[i]))
+            name_lock_unlink(list[i]);
+        if (lock_owner_holds(list[i]))
+            flock_release_owner(list[i]);
+        lock_owner_unref(list[i]);
+    }
+    free(list);
 }

@@ -61,6 +61,13 @@ void flock_release_handle(struct handle *h);
  * authorization. Pending requests restart on a new lock owner, and `l` may be freed. */
 void flock_release_owner(struct lock_owner *l);
 
+/* Release `first` and the caller's other locks through the same inode, because a search for each of
+ * them would take quadratic time.  @unlinks: the caller has removed the name. */
+void flock_release_alike(struct lock_owner *first,
+                         uid_t uid,
+                         const struct lineage *caller,
+                         bool unlinks);
+
 /* Track and resend a release that the previous daemon left in flight.
  * @path: the command's only path. */
 void flock_restore_release(struct fs *fs, const char *path, const Hf__Command *command);

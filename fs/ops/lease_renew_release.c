@@ -464,11 +464,8 @@ static void lease_change_release_lock_owner(struct lease_change *a)
     flock_drop_covered(holder);
     lock_owner_unref(l);
     while ((other = lock_owner_find_authorized(a->request.fs, &a->target, uid, &a->lineage)) !=
-           NULL) {
-        if (a->command.unlinks)
-            name_lock_unlink(other);
-        flock_release_owner(other);
-    }
+           NULL)
+        flock_release_alike(other, uid, &a->lineage, a->command.unlinks);
     lease_change_send(a); /* The response to this release becomes the FUSE reply. May free `a`. */
     flock_release_owner(holder);
     lock_owner_unref(holder);

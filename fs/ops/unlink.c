@@ -60,11 +60,11 @@ static void on_removed(struct file_change *c, int error)
         c->holder->n_unlinks--;
     /* The response names the file if that has another name, and so keeps its lock. */
     if (c->unlocks && ((error == 0 && c->file_id == 0) || error == ETIMEDOUT)) {
+        struct lineage caller;
+        fuse_request_lineage(&c->request, &caller);
         for (struct lock_owner *l = c->holder; l != NULL && (l == c->holder || is_on_name(l));
-             l = find_holder(c->request.req, &c->target, 0)) {
-            name_lock_unlink(l);
-            flock_release_owner(l);
-        }
+             l = find_holder(c->request.req, &c->target, 0))
+            flock_release_alike(l, c->request.caller.uid, &caller, true);
     }
     fuse_request_reply_errno(&c->request, error);
     if (error != 0)

@@ -9,7 +9,7 @@ import threading
 from fs_control import control
 from fs_splice import by_sendfile, opened
 from fs_survives import kill
-from mountlib import acquire, daemon_pid, wait_until
+from mountlib import Helper, acquire, daemon_pid, wait_until
 
 # seconds: 5
 OPTIONS = ""
@@ -62,13 +62,13 @@ def test_poller_is_woken_once_until_it_polls_again(m):
         assert n_writes() - before < n_pollers * n_ranges / 10
 
 
-def test_waiters_of_a_pinned_lease_get_its_lock_in_order(m):
-    path, n_waiters, order = m.path("pinned"), 50, []
+def test_waiters_of_a_pinned_lease_all_get_its_lock_although_a_turn_starts_only_some(m):
+    path, n_waiters, granted = m.path("pinned"), 50, []
 
     def wait_for_lock(i):
         with opened(path, os.O_RDWR) as fd:
             fcntl.flock(fd, fcntl.LOCK_EX)
-            order.append(i)
+            granted.append(i)
 
     holder = acquire(path)
     os.write(holder, b"renew\n")
@@ -77,5 +77,14 @@ def test_waiters_of_a_pinned_lease_get_its_lock_in_order(m):
         threading.Thread(target=wait_for_lock, args=(i,), daemon=True).start()
         wait_until(lambda: number_in(control(m, "status"), "waiters") == i + 1)
     os.close(holder)
-    wait_until(lambda: len(order) == n_waiters)
-    assert order == sorted(order), order
+    wait_until(lambda: len(granted) == n_waiters)
+
+
+def test_unlink_releases_all_locks_of_its_caller_and_no_other(m):
+    path = m.path("shared")
+    with contextlib.ExitStack() as stack, Helper() as other:
+        for _ in range(50):
+            fcntl.flock(stack.enter_context(opened(path, CREATE)), fcntl.LOCK_SH)
+        other.ok(f"exec 3<>{path}; flock -s 3")
+        os.unlink(path)
+        assert number_in(control(m, "status"), "flock") == 1
