@@ -155,6 +155,7 @@ struct fs {
     /* Waiters for a lock on a pinned lease that `wake_timer` will start again. */
     TAILQ_HEAD(, lock_request) woken_requests;
     uv_timer_t wake_timer;
+    unsigned n_tree_checks; /* Deadlock checks in flight (fs/flock/tree_deadlock.h). */
     uint64_t n_lock_owners_made;
     /* Locks and leases that may have been lost and must be checked with the cluster. */
     struct revalidation_queue *revalidations;

@@ -10,6 +10,8 @@
 #include <errno.h>
 
 #define TREE_CHECK_MS 1000u /* Delay before the first deadlock check; doubles after each. */
+/* Checks in flight.  Those of thousands of waiters would delay all other requests of the mount. */
+#define TREE_CHECKS_MAX 32u
 
 static void on_timer(uv_timer_t *timer);
 
@@ -126,6 +128,8 @@ static void on_timer(uv_timer_t *timer)
         lock_request_cancel_orphan(r);
     } else if (r->check_after_ms == 0) {
         fail_early(r, ETIMEDOUT);
+    } else if (lock_request_fs(r)->n_tree_checks >= TREE_CHECKS_MAX) {
+        lock_request_set_timer(r, TREE_CHECK_MS);
     } else if (fuse_request_waiting(&r->request)) {
         r->check_after_ms *= 2;
         lock_request_set_timer(r, r->check_after_ms);
