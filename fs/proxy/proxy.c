@@ -32,7 +32,9 @@ static void resume_first(struct proxy *r)
     l->is_deferred = false;
     if (!l->closed && !l->far_paused && l->far != NULL)
         stream_resume(l->far);
+    struct active_request outer = crash_context_enter(REQUEST_SOCKET, l->user.uid, "request");
     proxy_requests_run(l);
+    crash_context_leave(outer);
     proxy_connection_pace(l);
     proxy_connection_unref(l);
 }
