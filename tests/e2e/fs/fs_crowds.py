@@ -6,10 +6,11 @@ import re
 import select
 import threading
 
+from cluster import wait_for
 from fs_control import control
 from fs_splice import by_sendfile, opened
 from fs_survives import kill
-from mountlib import Helper, acquire, daemon_pid, wait_until
+from mountlib import Helper, acquire, daemon_pid
 
 # seconds: 5
 OPTIONS = ""
@@ -55,7 +56,7 @@ def test_poller_is_woken_once_until_it_polls_again(m):
         for _ in range(n_pollers):
             poller.register(stack.enter_context(opened(m.path("polled"), os.O_WRONLY)), select.EPOLLIN)
         fcntl.lockf(holder, fcntl.LOCK_EX, 1)
-        wait_until(lambda: len(poller.poll(0)) == n_pollers)
+        wait_for(lambda: len(poller.poll(0)) == n_pollers)
         before = n_writes()
         for i in range(1, n_ranges):
             fcntl.lockf(holder, fcntl.LOCK_EX, 1, 2 * i)
@@ -75,9 +76,9 @@ def test_waiters_of_a_pinned_lease_all_get_its_lock_although_a_turn_starts_only_
     fcntl.flock(holder, fcntl.LOCK_EX)
     for i in range(n_waiters):
         threading.Thread(target=wait_for_lock, args=(i,), daemon=True).start()
-        wait_until(lambda: number_in(control(m, "status"), "waiters") == i + 1)
+        wait_for(lambda: number_in(control(m, "status"), "waiters") == i + 1)
     os.close(holder)
-    wait_until(lambda: len(granted) == n_waiters)
+    wait_for(lambda: len(granted) == n_waiters)
 
 
 def test_unlink_releases_all_locks_of_its_caller_and_no_other(m):

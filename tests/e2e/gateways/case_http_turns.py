@@ -6,15 +6,12 @@ import contextlib
 import json
 import os
 import resource
-import sys
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib"), os.path.join(E2E, "../../tools/bench")]
-from cluster import check, equal, run_case, wait_for  # noqa: E402
-from gateway import problem, read_answer  # noqa: E402
-from stalls_frame import SMALL, Site  # noqa: E402
-from stalls_gateway import encode, open_stream, read_until  # noqa: E402
-from stalls_wire import acquire, execute  # noqa: E402
+from cluster import check, equal, run_case, wait_for
+from gateway import problem, read_answer
+from stalls_frame import SMALL, Site
+from stalls_gateway import encode, open_stream, read_until
+from stalls_wire import acquire, execute
 
 
 @contextlib.contextmanager

@@ -2,17 +2,13 @@
 """Each operation and route has a row in tools/bench/stalls, and each row gets its expected result."""
 # seconds: 90
 # sanitized: no
-import os
 import re
 import subprocess
-import sys
 from pathlib import Path
 
-E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from cluster import check, equal, run_case  # noqa: E402
+from cluster import check, equal, run_case
 
-ROOT = Path(E2E).parents[1]
+ROOT = Path(__file__).resolve().parents[3]
 STALLS = ROOT / "tools/bench/stalls"
 
 
