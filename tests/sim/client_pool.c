@@ -24,43 +24,62 @@ bool pool_has_member(struct bytes path)
     return member_index(path) < POOL_MEMBERS;
 }
 
-struct oldest {
-    struct lock_waiter_view waiter;
-    const struct lock_table *table;
-    unsigned n_members; /* The members of the pool for which it waits. */
-    unsigned n_free;
-};
-
-static bool count_member(void *arg, const struct lock_waiter_view *v)
-{
-    struct oldest *o = arg;
-    o->n_members += v->opaque == o->waiter.opaque;
-    return true;
-}
-
-static bool find_oldest(void *arg, const struct lock_waiter_view *v)
-{
-    struct oldest *o = arg;
-    o->waiter = *v;
-    for (unsigned i = 0; i < POOL_MEMBERS; i++) {
-        struct lock_node_view node = lock_lookup(o->table, bytes_str(members[i]));
-        unsigned before = o->n_members;
-        lock_node_waiters(o->table, &node, count_member, o);
-        o->n_free += o->n_members > before && node.n_holds == 0 && node.delay_until_ns == 0;
-    }
-    return o->n_members == 0;
-}
-
 static unsigned n_requested(struct bytes owner)
 {
     return ((const uint8_t *)owner.data)[owner.size - 1] - (unsigned)'0';
 }
 
-bool pool_is_short(const struct lock_table *t)
+/* A pass over the table's waiters, from the oldest to the newest. */
+struct queue_pass {
+    struct world *world;
+    const struct lock_table *table;
+    struct lock_node_view tree, members[POOL_MEMBERS];
+    unsigned available; /* The set of the free members that no earlier waiter has requested. */
+};
+
+static bool find_waiter(void *arg, const struct lock_waiter_view *v)
 {
-    struct oldest o = {.table = t};
-    lock_waiters(t, find_oldest, &o);
-    return o.n_members > 0 && o.n_free < n_requested(o.waiter.owner);
+    const void **wanted = arg;
+    if (v->opaque == *wanted)
+        *wanted = NULL;
+    return *wanted != NULL;
+}
+
+static bool waits_for(const struct lock_table *t,
+                      const struct lock_waiter_view *v,
+                      const struct lock_node_view *node)
+{
+    const void *wanted = v->opaque;
+    lock_node_waiters(t, node, find_waiter, (void *)&wanted);
+    return wanted == NULL;
+}
+
+static bool check_waiter(void *arg, const struct lock_waiter_view *v)
+{
+    struct queue_pass *q = arg;
+    unsigned requested = 0;
+    for (unsigned i = 0; i < POOL_MEMBERS; i++)
+        requested |= (unsigned)waits_for(q->table, v, &q->members[i]) << i;
+    unsigned n_available = (unsigned)__builtin_popcount(requested & q->available);
+    if (requested != 0 && n_available >= n_requested(v->owner))
+        world_fail(q->world, "%.*s waits, although %u locks of the pool are available",
+                   (int)v->owner.size, (const char *)v->owner.data, n_available);
+    q->available &= waits_for(q->table, v, &q->tree) ? 0 : ~requested;
+    return q->available != 0;
+}
+
+void pool_check_waiters(struct world *w, const struct lock_table *t)
+{
+    struct queue_pass q = {.world = w, .table = t};
+    q.tree = lock_lookup(t, bytes_str(world_path(TREE)));
+    for (unsigned i = 0; i < POOL_MEMBERS && q.tree.n_holds == 0; i++) {
+        const struct lock_node_view *m = &q.members[i];
+        q.members[i] = lock_lookup(t, bytes_str(members[i]));
+        q.available |= (unsigned)(m->n_waiters > 0 && m->n_holds == 0 && m->delay_until_ns == 0)
+                       << i;
+    }
+    if (q.available != 0)
+        lock_waiters(t, check_waiter, &q);
 }
 
 void pool_ask(struct world *w, struct client *c)

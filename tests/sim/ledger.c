@@ -856,6 +856,7 @@ void ledger_add(struct world *w,
         effect_check(w, t, command, &effects->list[i], command->stamp_ns);
         pool_check_grant(w, command->stamp_ns, effects, &effects->list[i]);
     }
+    pool_check_waiters(w, t);
     if (command->op == LOCK_OP_RENAME || command->op == LOCK_OP_REMOVE)
         lock_list_prefix(t, bytes_str(""), bytes_str(""), follow_waiters, NULL,
                          &(struct line){.world = w, .table = t});

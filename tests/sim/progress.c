@@ -66,8 +66,8 @@ static bool visit_node(void *arg, const struct lock_node_view *node)
     s->path = node->path;
     lock_node_holds(s->table, node, visit_hold, s);
     lock_node_waiters(s->table, node, visit_waiter, s);
-    /* A request for several members of the pool takes none until it can take all. */
-    if (pool_has_member(node->path) && pool_is_short(s->table))
+    /* A waiter for the pool can leave a member free.  pool_check_waiters() decides when it may. */
+    if (pool_has_member(node->path))
         return true;
     if (node->n_waiters > 0 && node->n_holds == 0 && node->delay_until_ns == 0 &&
         tree.n_holds + tree.n_waiters == 0)

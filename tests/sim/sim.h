@@ -435,8 +435,8 @@ bool waits_are_pending(const struct client *c);
 
 /* client_pool.c */
 bool pool_has_member(struct bytes path);
-/* Return true if the oldest waiter of the pool needs more members than are free. */
-bool pool_is_short(const struct lock_table *t);
+/* Fail the run if the table could grant the request of a waiter for the pool. */
+void pool_check_waiters(struct world *w, const struct lock_table *t);
 void pool_ask(struct world *w, struct client *c);
 void pool_check_grant(struct world *w,
                       uint64_t stamp_ns,
