@@ -200,6 +200,12 @@ static bool is_taken(const struct lock_command *c, const struct place *p, uint64
     return c->token == id || has_name(p, c->paths[0]) || (renames && has_name(p, c->paths[1]));
 }
 
+/* Return true if the command replaces a holder's lock on this file with a lease. */
+static bool is_reinstated(const struct lock_command *c, uint64_t id)
+{
+    return c->op == LOCK_OP_ACQUIRE && c->held_by.size > 0 && c->entry_id == id;
+}
+
 static void judge_change(struct world *w,
                          const struct place *p,
                          const struct version *now,
@@ -208,7 +214,7 @@ static void judge_change(struct world *w,
 {
     const struct version *old = &p->versions[p->n - 1];
     bool done = r->code == LOCK_OK && !r->repeated;
-    if (old->id == 0 || old->is_bound)
+    if (old->id == 0 || old->is_bound || (done && now->is_bound && is_reinstated(c, old->id)))
         return;
     if ((now->id != old->id || now->is_bound) && !(done && is_taken(c, p, old->id)))
         world_fail(w, "file %llu is gone from %s, but no command removed it",
@@ -286,7 +292,8 @@ static void judge_grant(struct world *w,
         return;
     const struct place *p = find_place(w->files, renames ? e->path2 : e->path);
     const struct version *old = p != NULL ? &p->versions[p->n - 1] : NULL;
-    if (old != NULL && old->id != 0 && !old->is_bound && !was_vacated(effects, n, p->path))
+    if (old != NULL && old->id != 0 && !old->is_bound && !was_vacated(effects, n, p->path) &&
+        !is_reinstated(c, old->id))
         world_fail(w, "token %llu is granted for making %s, where file %llu stands",
                    (unsigned long long)e->token, p->path, (unsigned long long)old->id);
 }

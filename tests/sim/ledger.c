@@ -701,8 +701,11 @@ static void turn_check(struct world *w,
     const struct lock_effect *ended = w->ledger->ended;
     bool grows = ended != NULL && bytes_equal(ended->owner, e->owner);
     bool waited = e->waited && told != NULL;
-    /* A lock also replaces its holder's lease atomically, ahead of any waiter. */
-    bool follows = (c->flags & LOCK_F_LEAVE) != 0 && ended != NULL && ended->token == c->token;
+    /* A lock also replaces its holder's lease atomically, ahead of any waiter, and vice versa. */
+    bool follows =
+        ended != NULL && ((c->flags & LOCK_F_LEAVE) != 0
+                              ? ended->token == c->token
+                              : c->op == LOCK_OP_ACQUIRE && bytes_equal(ended->owner, c->held_by));
     struct line l = {
         .world = w,
         .granted = e,

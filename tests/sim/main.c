@@ -54,6 +54,7 @@ static int usage(void)
             "           [--members]          change the membership, with two spare nodes\n"
             "           [--mounts]           all clients are mounts\n"
             "           [--gates]            with --mounts: a new daemon runs before it replays\n"
+            "           [--lock-first]       with --mounts: lock a lease before any command\n"
             "           [--lasting]          slow disks and links that never recover\n"
             "           [--overlap]          writers and tree waiters against overlapping readers\n"
             "           [--reads]            bursts of reads from deposed leaders\n"
@@ -129,6 +130,8 @@ static bool arguments_parse(struct arguments *a, int argc, char **argv)
             a->options.mounts = true;
         else if (strcmp(argv[i], "--gates") == 0)
             a->options.gates = true;
+        else if (strcmp(argv[i], "--lock-first") == 0)
+            a->options.locks_first = true;
         else if (strcmp(argv[i], "--lasting") == 0)
             a->options.lasting = true;
         else if (strcmp(argv[i], "--overlap") == 0)
@@ -176,6 +179,7 @@ static void mounts_add(struct mount_counts *t, const struct mount_counts *m)
     t->written += m->written;
     t->removed += m->removed;
     t->taken_over += m->taken_over;
+    t->reinstated += m->reinstated;
     t->killed_daemons += m->killed_daemons;
     t->gone_on += m->gone_on;
     t->given_up += m->given_up;
@@ -309,7 +313,7 @@ static void totals_print(const struct totals *t)
            "refused in peace, %llu waited, %llu EDEADLK, "
            "%llu renewals, %llu interrupts, %llu killed, %llu mounts ended, %llu ESTALE, %llu "
            "ETIMEDOUT, %llu texts written, %llu files removed, renamed or linked, %llu leases "
-           "became locks\n",
+           "became locks, %llu became leases again\n",
            (unsigned long long)t->mounts.calls, (unsigned long long)t->mounts.leases,
            (unsigned long long)t->mounts.renamed, (unsigned long long)t->mounts.flocks,
            (unsigned long long)t->mounts.ranges, (unsigned long long)t->mounts.refused,
@@ -318,7 +322,7 @@ static void totals_print(const struct totals *t)
            (unsigned long long)t->mounts.kills, (unsigned long long)t->mounts.daemon_kills,
            (unsigned long long)t->mounts.stale, (unsigned long long)t->mounts.timeouts,
            (unsigned long long)t->mounts.written, (unsigned long long)t->mounts.removed,
-           (unsigned long long)t->mounts.taken_over);
+           (unsigned long long)t->mounts.taken_over, (unsigned long long)t->mounts.reinstated);
     printf("their processes: %llu second threads, %llu changes under a lock, %llu locks verified, "
            "%llu directories renamed or removed\n",
            (unsigned long long)t->mounts.threads, (unsigned long long)t->mounts.fenced,
@@ -347,6 +351,8 @@ static bool seed_run(struct arguments *a, uint64_t seed, struct world *w, struct
                a->options.members ? " --members" : "", a->options.mounts ? " --mounts" : "");
         if (a->options.gates)
             printf(" --gates");
+        if (a->options.locks_first)
+            printf(" --lock-first");
         if (a->options.lasting)
             printf(" --lasting");
         if (a->options.reads)

@@ -51,6 +51,7 @@ sim_exe = executable(
     'mount_path.c',
     'mount_process.c',
     'mount_referent.c',
+    'mount_reinstate.c',
     'mount_thread.c',
     'node.c',
     'operator.c',
@@ -141,6 +142,13 @@ test(
   'sim-gates',
   sim_exe,
   args: ['--seeds', '1-16', '--mounts', '--gates'],
+  suite: ['sim', 'slow'],
+  timeout: 180,
+)
+test(
+  'sim-lock-first',
+  sim_exe,
+  args: ['--seeds', '1-12', '--mounts', '--lock-first'],
   suite: ['sim', 'slow'],
   timeout: 180,
 )

@@ -52,7 +52,7 @@ struct mount *world_mount_of(const struct world *w, struct bytes text);
 
 struct mount_counts {
     uint64_t calls, leases, renamed, flocks, ranges, refused, deadlocks, waits, renewals,
-        interrupts, kills, daemon_kills, stale, timeouts, written, removed, taken_over,
+        interrupts, kills, daemon_kills, stale, timeouts, written, removed, taken_over, reinstated,
         done_after_heal, killed_daemons, gone_on, given_up, kept, threads, fenced, confirmed,
         directories;
 };

@@ -127,7 +127,7 @@ void mount_check_lease_loss(const struct mount *m, uint64_t token)
 {
     for (const struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
         if (relies_on_lease(p) &&
-            (p->made != 0 ? p->made : p->files[0].ino) == LEASE_INODE + token &&
+            process_lease_token(p, p->made != 0 ? p->made : p->files[0].ino) == token &&
             !process_may_have_lost(p))
             process_fail(p, "the mount reports its lease as lost without a cause");
     }
@@ -335,7 +335,8 @@ void process_check_holds(struct process *p)
         !mount_has_hold(p->mount, t, p->pid, FENCE_ANY_LOCK, 0) && p->broken_ns == 0 &&
         probe(p, &p->files[0]))
         process_fail(p, "fsync confirms a lease, but the cluster has neither it nor a lock");
-    if (p->state != LOCKS)
+    if (p->state != LOCKS ||
+        (p->new_token != 0 && mount_has_hold(p->mount, t, p->pid, FENCE_LEASE, 0)))
         return;
     struct search s = locks_in_table(p, t);
     check_no_excess(p, &s);

@@ -431,6 +431,13 @@ static bool explains_lock(const struct refusal *r, int error)
             had(r, asked, FACT_HOLD | FACT_WAITER, conflicts) || was_tree_locked(r, conflicts));
 }
 
+/* `renew` and `keep` fail if the caller has a lock instead of its lease.  A creator avoids that only
+ * while its file has just the name of that lease. */
+static bool cannot_become_lease(const struct refusal *r)
+{
+    return r->process->is_reinstating && __builtin_popcountll(r->object.names) > 1;
+}
+
 static bool explains_write(const struct refusal *r, int error)
 {
     bool lacks_files = r->call->level < LOCK_LEVEL_FILES;
@@ -439,12 +446,15 @@ static bool explains_write(const struct refusal *r, int error)
     switch (error) {
     case ESTALE:
         return may_have_lost_lock(r) || may_have_lost_lease(r) || is_removed(r) ||
-               may_be_detached(r) || touches_lost_lease(r) || bypasses_name_lock(r) || needs_file;
+               may_be_detached(r) || touches_lost_lease(r) || bypasses_name_lock(r) || needs_file ||
+               cannot_become_lease(r);
     case EPERM:
         return was_held_by_other(r, r->object) ||
                (r->request->head.opcode == FUSE_SETATTR && (lacks_files || is_of_ended_lease(r)));
     case ENOENT:
         return may_have_lost_lease(r) || may_have_missed_rename(r) || needs_file;
+    case EBUSY:
+        return r->process->is_reinstating && had(r, r->object, FACT_LOCK, is_foreign);
     default:
         return false;
     }

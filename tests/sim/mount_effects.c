@@ -181,7 +181,7 @@ static bool may_lose_response(const struct process *p, const struct change *c)
     /* A process also controls the leases that an exited child of its shell has left. */
     fuse_ino_t ino = p->source != 0 ? p->source : p->files[0].ino;
     if (has_crashed && c->key.kind == CHANGE_ATTRIBUTES && (ino & LEASE_INODE) != 0 &&
-        world_lease_ends_within(p->mount->site.world, ino - LEASE_INODE,
+        world_lease_ends_within(p->mount->site.world, process_lease_token(p, ino),
                                 mount_now_ns(p->mount) - p->call.began_ns))
         return true;
     return (has_crashed || c->key.kind == CHANGE_WRITE) && process_may_have_lost(p);
@@ -388,6 +388,8 @@ void mount_on_effect(struct mount *m, uint64_t index, const struct lock_effect *
             p->ttl_ms = p->asked_ttl_ms = p->lease_until_ns = 0;
         if (e->type == LOCK_EFFECT_GRANTED && e->deadline_ns == 0)
             p->session_id = e->session_id;
+        if (e->type == LOCK_EFFECT_GRANTED && e->deadline_ns != 0 && p->is_reinstating)
+            p->new_token = e->token;
         if (e->type == LOCK_EFFECT_GRANTED)
             p->granted_index = index;
     }

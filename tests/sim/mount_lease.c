@@ -180,7 +180,9 @@ static void act_by_name(struct process *p, uint64_t what)
 static void act_by_descriptor(struct process *p, uint64_t what)
 {
     bool has_commands = !p->mount->options.files;
-    if (what < 200) {
+    if (what < 500 && process_locks_first(p)) {
+        process_lock_lease(p);
+    } else if (what < 200) {
         renew(p);
     } else if (what < 320) {
         process_fsync(p);

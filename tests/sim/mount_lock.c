@@ -20,6 +20,7 @@ bool process_has_locks(const struct process *p)
 void process_unlocked(struct process *p, const struct file *f)
 {
     bool is_first = f == NULL || f == &p->files[0];
+    p->may_reinstate = false;
     if (is_first) {
         p->flocked = UNLOCKED;
         p->asked[BY_FLOCK] = false;
@@ -123,6 +124,7 @@ static void ask(struct process *p, const struct want *want)
     static const char *const names[2][3] = {{"flock -u", "flock -s", "flock -x"},
                                             {"fcntl unlock", "fcntl shared", "fcntl exclusive"}};
     p->want = *want;
+    p->may_reinstate = false;
     p->asked_ns = world_now_ns(p->mount->site.world);
     p->asked[want->kind] = true;
     p->may_hold_more |= p->asked[!want->kind]; /* The two kinds may share one hold. */
@@ -251,6 +253,10 @@ static void on_lease_locked(struct process *p, const struct answer *a)
         p->state = LOCKS;
         p->has_lease = false;
         p->was_lease = true;
+        /* If the lease has reached its deadline during the call, the descriptor may be lost. */
+        if (process_locks_first(p) && p->call.level >= LOCK_LEVEL_PINS &&
+            mount_now_ns(p->mount) < p->lease_until_ns)
+            process_allow_reinstating(p);
         p->asked[p->want.kind] = true;
         process_take(p, &p->want);
         process_believes(p);
@@ -342,7 +348,9 @@ void process_act_locks(struct process *p, bool quiet)
 {
     struct want want = some_want(p);
     uint64_t what = quiet ? 0 : world_below(p->mount->site.world, 1000);
-    if (what < 150) {
+    if (p->may_reinstate && !quiet && process_chance(p, 600)) {
+        process_reinstate(p);
+    } else if (what < 150) {
         process_close_all(p);
     } else if (what < 280) {
         want.mode = UNLOCKED;

@@ -57,7 +57,7 @@ static void on_done(void *arg, const struct answer *a)
     /* The mount may have given up the lease during the call, and then leaves it to expire. */
     if (p->state == LEASE && a->error != 0 &&
         (a->error == ETIMEDOUT || mount_now_ns(m) >= p->lease_until_ns)) {
-        uint64_t token = (p->made != 0 ? p->made : p->files[0].ino) - LEASE_INODE;
+        uint64_t token = process_lease_token(p, p->made != 0 ? p->made : p->files[0].ino);
         buf_add(&m->lost_leases, &token, sizeof token);
     }
     if (p->state == LOCKS && a->request->head.opcode == FUSE_UNLINK)

@@ -86,7 +86,7 @@ struct referent process_referent(const struct process *p, fuse_ino_t ino)
     if (r.file_id != 0)
         r.ended = find(now, FACT_FILE, r.file_id) == NULL ? FACT_FILE : 0;
     r.is_lease = (ino & LEASE_INODE) != 0;
-    if (r.is_lease && find(now, FACT_LEASE, ino - LEASE_INODE) == NULL)
+    if (r.is_lease && find(now, FACT_LEASE, process_lease_token(p, ino)) == NULL)
         r.ended |= FACT_LEASE;
     else if (!r.is_lease && ino != p->cwd)
         r.ended &= ~(unsigned)FACT_LEASE;

@@ -4,6 +4,7 @@
  *     mount_lease.c     leases acquired with O_EXCL
  *     mount_habit.c     leases acquired with mkdir, link and rename
  *     mount_lock.c      flock and fcntl locks
+ *     mount_reinstate.c a lock that precedes the first command of a lease
  *     mount_thread.c    a second thread that locks through the same descriptor
  *     mount_file.c      small files
  *     mount_name.c      renames, links and unlinks of files that may be locked
@@ -177,6 +178,7 @@ struct process {
     bool may_be_pinned; /* The process has written one of these commands. */
     uint64_t ttl_ms;    /* A lower bound, which is 0 after another client has renewed the lease. */
     uint64_t asked_ttl_ms;
+    uint64_t new_token;      /* The lease that has replaced the creator's lock, or 0. */
     uint64_t lease_until_ns; /* The mount's clock; until then, the lease is certainly valid. */
 
     /* LOCKS: the modes granted so far.  A downgrade or unlock counts from the start of its call. */
@@ -186,6 +188,8 @@ struct process {
     bool ofd;                    /* The fcntl locks belong to the first open file. */
     bool asked[2];               /* By enum lock_call: the process may hold such a lock. */
     bool was_lease;              /* The first descriptor has acquired a lease. */
+    bool may_reinstate;          /* Its lock has replaced that lease, and is unchanged since. */
+    bool is_reinstating;         /* The current call is the first command under that lock. */
     bool has_flocked;            /* It has called flock(2) since it opened the file. */
     bool may_hold_more;          /* The cluster may still be undoing a call. */
     /* The kernel has reused the ID of an open file whose RELEASE the daemon has not read, so the
@@ -436,6 +440,17 @@ void process_take(struct process *p, const struct want *want);
 
 /* Request an overlapping lock in a second thread, while the main thread waits for one. */
 void process_start_thread(struct process *p);
+
+/* ---- mount_reinstate.c ---- */
+
+/* Return true if the process tends to lock its lease, and then to write its first command. */
+bool process_locks_first(const struct process *p);
+/* Record that such a lock has replaced the lease. */
+void process_allow_reinstating(struct process *p);
+/* Write the first command under that lock. */
+void process_reinstate(struct process *p);
+/* Return the token behind a lease's inode.  A descriptor keeps its inode when the token changes. */
+uint64_t process_lease_token(const struct process *p, fuse_ino_t ino);
 
 /* ---- mount_name.c, mount_file.c ---- */
 

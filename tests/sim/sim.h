@@ -273,8 +273,9 @@ struct lasting {
 };
 
 struct options {
-    bool gates;   /* A new daemon's loop runs before the replay, as after a crash. */
-    bool lasting; /* Run lasting.c instead of clients and passing faults. */
+    bool gates;       /* A new daemon's loop runs before the replay, as after a crash. */
+    bool locks_first; /* Processes lock their leases before the first command. */
+    bool lasting;     /* Run lasting.c instead of clients and passing faults. */
     uint64_t seed;
     uint64_t seconds;
     uint64_t rules_off;

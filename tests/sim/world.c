@@ -75,6 +75,11 @@ bool world_has_gates(const struct world *w)
     return w->options.gates;
 }
 
+bool world_locks_first(const struct world *w)
+{
+    return w->options.locks_first;
+}
+
 uint64_t world_lasting(struct world *w, uint64_t low, uint64_t high)
 {
     return w->stretch * world_between(w, low, high);
