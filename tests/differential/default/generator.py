@@ -3,6 +3,7 @@ import random
 
 from call import LOCKING
 from default.model import Model
+from default.objects import File
 from generate import TEAM, UMASKS, USERS
 from steps import INITIAL_PROCESSES, SYNTAX, Step, User
 
@@ -28,6 +29,10 @@ class DefaultGenerator:
         omitted = (*excluded, *choice(((), ("flock",), ("setlk", "ofd_setlk"), ("setlk", "ofd_setlk"))))
         self.weights = {op: weight for op, weight in WEIGHTS.items() if op not in omitted}
         self.lease_chance = choice((0, 0.15, 0.4))
+        self.pins_leases = seed % 8 == 0 and "renew" in self.weights  # Other sequences rarely lock a pinned lease.
+        if self.pins_leases:
+            self.lease_chance = 0.7
+            self.weights |= {op: 4 for op in ("fork", "release") if op in self.weights}
         self.n_labels = 0
 
     def chance(self, probability: float) -> bool:
@@ -40,6 +45,9 @@ class DefaultGenerator:
     def step(self, model: Model) -> Step | None:
         """Return None if the chosen operation has nothing to act on."""
         choice = self.random.choice
+        leases = [file for file in model.names.values() if file.lease and self.pins_leases]
+        if leases and self.chance(0.6):
+            return self.owner_step(model, choice(leases))
         op = self.random.choices(list(self.weights), list(self.weights.values()))[0]
         if SYNTAX[op].startswith("FD"):
             return self.descriptor_step(model, op)
@@ -55,6 +63,16 @@ class DefaultGenerator:
         if (file := model.names.get(name)) and file.is_held and self.chance(0.6):
             process = (file.lease.opener if file.lease else choice(file.locks).process).name
         return Step(process, op, (name, choice("abc".replace(name, ""))) if op in ("link", "rename") else (name,))
+
+    def owner_step(self, model: Model, file: File) -> Step | None:
+        """Let an owner of a lease pin it, open it again or lock it."""
+        choice = self.random.choice
+        process = choice([process for process in model.processes.values() if process.descends_from(file.lessee)])
+        labels = [label for label, d in process.descriptors.items() if model.lock_target(d) is file]
+        if not labels or self.chance(0.25):
+            return Step(process.name, "open", (self.label("f"), model.names_of(file)[0], "O_RDWR"))
+        op = choice([op for op in LOCKING if op in self.weights] or ["renew"]) if file.is_pinned else "renew"
+        return Step(process.name, op, (choice(labels), *self.descriptor_arguments(op)))
 
     def descriptor_step(self, model: Model, op: str) -> Step | None:
         choices = [(process.name, label, d) for process in model.processes.values()

@@ -41,6 +41,7 @@ class Model:
         self.processes: dict[str, Process] = {}
         self.woken: list[tuple[Process, int]] = []  # Blocking calls that must now return, each with its errno.
         self.lost: list[Lock] = []  # Broken locks that their holders have not unlocked or closed.
+        self.ended: list[Lock] = []  # The same for locks that have ended with their lease.
         self.expired: set[tuple[Process, str]] = set()  # The former holders and the names of lost leases.
 
     def apply(self, process: Process, step: Step, description: Description | None) -> None:
@@ -79,14 +80,14 @@ class Model:
         return (self.target(first) or first.name) == (self.target(second) or second.name)
 
     def holds(self, d: Description) -> bool:
-        return any(file.lease is d or any(d in lock.descriptions for lock in file.locks) for file in self.files)
+        return any(file.lease is d or any(d in lock.descriptions for lock in file.granted) for file in self.files)
 
     def describe(self, d: Description | None, name: str) -> str:
         file = self.target(d) if d else self.names.get(name)
         traits = {"by name": d and not d.file, "lost": d and d.is_lost, "void": d and d.is_void, "free": not file}
         if file:
-            traits |= {"stored": file.is_stored, "lease": file.lessee, "locked": file.locks,
-                       "removed": not self.names_of(file)}
+            traits |= {"stored": file.is_stored, "lease": file.lessee, "locked": file.granted,
+                       "pinned": file.lease and file.is_pinned, "removed": not self.names_of(file)}
         return ", ".join(word for word, applies in traits.items() if applies)
 
     def of_name(self, name: str) -> list[Description]:
@@ -199,7 +200,8 @@ class Model:
                 return is_last and d in lock.descriptions
             return lock.process is process and self.is_same(d, lock.descriptions[0])
 
-        for locks in (self.lost, *(file.locks for file in self.files)):
+        self.forget_ended([lock for lock in self.ended if is_released(lock)])
+        for locks in (self.lost, *(file.granted for file in self.files)):
             locks[:] = [lock for lock in locks if not is_released(lock)]
         has_closed_name = process is d.opener and all(other.name != d.name for other in process.descriptors.values())
         if d.creates_on_close and not d.file and (is_last or has_closed_name):
@@ -278,13 +280,38 @@ class Model:
 
     # Leases.
 
-    def end_lease(self, file: File) -> None:
+    def end_lease(self, file: File, is_release: bool = True) -> None:
+        """The owners' locks end with the lease, and their waiters then request the name."""
+        for lock in file.owner_locks:
+            lock.was_released = is_release
+            for d in lock.descriptions:
+                d.is_lost = True
+        self.ended += file.owner_locks
         file.lease.is_lost = True
         file.lease = None
         self.remove_name(self.names_of(file)[0])
+        for waiter in file.owner_waiters:
+            d = waiter.descriptions[0]
+            if d.is_lost:
+                self.wake(waiter, ESTALE)
+            else:
+                (self.lock_target(d) or self.create(d)).waiters.append(waiter)
+                self.lock_target(d).locked_name = d.name
+        file.owner_locks, file.owner_waiters = [], []
+
+    def released_locks(self, d: Description) -> list[Lock]:
+        return [lock for lock in self.ended if lock.was_released and d in lock.descriptions]
+
+    def forget_ended(self, locks: list[Lock]) -> None:
+        """A release is not a loss, so a descriptor works again after its unlock, unless it has created the lease."""
+        self.ended = [lock for lock in self.ended if lock not in locks]
+        for d in (d for lock in locks if lock.was_released for d in lock.descriptions):
+            d.is_lost = bool(d.flags & os.O_EXCL or self.released_locks(d))
 
     def converts(self, process: Process, d: Description, file: File) -> bool:
         """Whether a lock request turns a lease into a small file."""
+        if file.is_pinned and file.lease:
+            return False
         if not file.lease or file.lease in self.descriptions():
             return file.lease is d
         return process.descends_from(file.lessee) and not (d.file and d.file.is_stored)
@@ -302,6 +329,7 @@ class Model:
         file = self.lock_target(d)
         refuse_if(d.flags & os.O_ACCMODE == os.O_RDONLY, EBADF)
         d.creates_on_close = False
+        refuse_if(self.released_locks(d) and not (file and file.lease), ESTALE, ENOENT)
         refuse_if(d.is_lost or d.is_void, ESTALE)
         refuse_if(d.is_of_lease and file is not d.opened, ESTALE, EPERM, ENOENT)
         if not file or not file.lease:
@@ -324,7 +352,7 @@ class Model:
         file = self.names[name]
         if file.lease:
             self.expired.add((file.lease.opener, name))
-            self.end_lease(file)
+            self.end_lease(file, is_release=False)
             return
         self.lost.append(file.locks.pop())
         for d in self.lost[-1].descriptions:
@@ -337,6 +365,11 @@ class Model:
         if d.locks_name and file and file.all_names:
             wanted.is_of_name = None
         if kind == "unlock":
+            for lock in self.released_locks(d):
+                if lock.owner == wanted.owner:  # A runtime unlocks its file even after the release of the lease.
+                    lock.remove(wanted)
+                    self.forget_ended([] if lock.bytes else [lock])
+                    return
             self.lost = [lock for lock in self.lost if lock.owner != wanted.owner or d not in lock.descriptions]
             refuse_if(d.is_lost, ESTALE)
             self.unlock(wanted)
@@ -348,7 +381,7 @@ class Model:
         d.has_requested_lock = True
         d.has_requested_setlk |= op == "setlk"
         file = file or self.create(d)
-        if not any(lock.owner == wanted.owner for lock in file.locks):
+        if not any(lock.owner == wanted.owner for lock in file.granted):
             refuse_if(not self.names_of(file), ESTALE)
             if file.is_stored or file.lease:
                 self.check_access(d, file, os.O_RDONLY, os.O_WRONLY)
@@ -356,13 +389,14 @@ class Model:
             self.convert(process, file)
         if not file.locks:
             file.locked_name = d.name
-        if not file.blocks(wanted):
+        is_backed = file.backs_locks_of(process)
+        if not (file.blocks_owner(wanted) if is_backed else file.blocks(wanted)):
             self.grant(file, wanted)
             return
         if op == "flock":
             self.unlock(wanted)
         refuse_if("wait" not in args, EAGAIN)
-        file.waiters.append(wanted)
+        (file.owner_waiters if is_backed else file.waiters).append(wanted)
         process.waits_for = wanted
 
     def unlock(self, wanted: Lock) -> None:
@@ -372,7 +406,7 @@ class Model:
     def grant(self, file: File, wanted: Lock) -> None:
         d = wanted.descriptions[0]
         d.is_void = d.was_released = False
-        if not file.grant(wanted):
+        if not file.grant(wanted) or file.lease:
             return
         if d.file and d.file.lessee:
             d.file.relocked_by.add(d.opener.mount)
@@ -380,12 +414,15 @@ class Model:
         if not d.file:
             self.look_up(d.opener, d.name, d)
 
+    def wake(self, waiter: Lock, errno: int) -> None:
+        waiter.process.waits_for = None
+        self.woken.append((waiter.process, errno))
+
     def grant_waiters(self, file: File) -> None:
-        while file.waiters and not file.blocks(file.waiters[0]):
-            waiter = file.waiters.pop(0)
-            waiter.process.waits_for = None
-            self.grant(file, waiter)
-            self.woken.append((waiter.process, 0))
+        for waiters, blocks in (file.waiters, file.blocks), (file.owner_waiters, file.blocks_owner):
+            while waiters and not blocks(waiters[0]):
+                self.wake(waiters[0], 0)
+                self.grant(file, waiters.pop(0))
         if file.locks and not file.is_stored:
             d = file.locks[0].descriptions[0]
             self.disk.ownership_of_new(d.opener.user, 0)._replace(mode=d.ownership.mode).assign(file.path)
@@ -413,8 +450,7 @@ class Model:
             successor.waiters += staying[1]
         for waiter in file.waiters:
             if not waiter.is_of_name:
-                waiter.process.waits_for = None
-                self.woken.append((waiter.process, ESTALE))
+                self.wake(waiter, ESTALE)
         file.locks, file.waiters = [lock for lock in file.locks if not lock.is_of_name], []
 
     def add_name(self, process: Process, file: File, name: str, to: str) -> None:

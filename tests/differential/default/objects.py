@@ -67,10 +67,15 @@ class Lock:
     bytes: dict[int, bool]
     is_of_name: bool | None
     was_split: bool = False
+    was_released: bool = False  # An owner has released the lease that backed it.
 
     @property
     def owner(self) -> tuple[str, Process | Description]:
         return self.op, self.process if self.op == "setlk" else self.descriptions[0]
+
+    def remove(self, unlocked: Lock) -> None:
+        self.was_split = True
+        self.bytes = {byte: mode for byte, mode in self.bytes.items() if byte not in unlocked.bytes}
 
     def conflicts(self, other: Lock) -> bool:
         return self.owner != other.owner and any(
@@ -91,6 +96,9 @@ class File:
     is_pinned: bool = False  # The lease has received `renew`.
     locks: list[Lock] = field(default_factory=list)
     waiters: list[Lock] = field(default_factory=list)
+    # The locks and requests of a pinned lease's owners.  Only their mount knows them.
+    owner_locks: list[Lock] = field(default_factory=list)
+    owner_waiters: list[Lock] = field(default_factory=list)
 
     @property
     def is_held(self) -> bool:
@@ -109,22 +117,35 @@ class File:
     def blocks(self, wanted: Lock) -> bool:
         return self.lease is not None or any(lock.conflicts(wanted) for lock in self.locks)
 
+    def backs_locks_of(self, process: Process) -> bool:
+        return bool(self.lease and self.is_pinned and process.descends_from(self.lessee))
+
+    def blocks_owner(self, wanted: Lock) -> bool:
+        """The locks on a lease exclude the other owners, so a process can have both an flock and an fcntl lock."""
+        return any(lock.conflicts(wanted) and
+                   (lock.process is not wanted.process or (lock.op == "flock") == (wanted.op == "flock"))
+                   for lock in self.owner_locks)
+
+    @property
+    def granted(self) -> list[Lock]:
+        """The flock and fcntl locks, whether the cluster or a lease backs them."""
+        return self.owner_locks if self.lease else self.locks
+
     def grant(self, wanted: Lock) -> bool:
         """Return whether the owner has gained access, which needs the cluster."""
-        for lock in self.locks:
+        for lock in self.granted:
             if lock.owner == wanted.owner:
                 gains = any(lock.bytes.get(byte, -1) < exclusive for byte, exclusive in wanted.bytes.items())
-                if lock.bytes != wanted.bytes:
+                if lock.bytes != wanted.bytes or self.lease:
                     lock.process = wanted.process
                 lock.bytes |= wanted.bytes
                 lock.descriptions += wanted.descriptions
                 return gains
-        self.locks.append(wanted)
+        self.granted.append(wanted)
         return True
 
     def release(self, wanted: Lock) -> None:
-        for lock in self.locks:
+        for lock in self.granted:
             if lock.owner == wanted.owner:
-                lock.was_split = True
-                lock.bytes = {byte: mode for byte, mode in lock.bytes.items() if byte not in wanted.bytes}
-        self.locks = [lock for lock in self.locks if lock.bytes]
+                lock.remove(wanted)
+        self.granted[:] = [lock for lock in self.granted if lock.bytes]

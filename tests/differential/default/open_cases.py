@@ -43,8 +43,6 @@ def is_skipped(model: Model, process: Process, step: Step, d: Description | None
         return True
     if op in ("setlk", "close") and is_fcntl_owner_open(model, process, d):
         return True
-    if op in LOCKING and file and file.lease and file.is_pinned and process.descends_from(file.lessee):
-        return True  # The model has no locks on a pinned lease.
     if op == "pwrite" and file and file.lease:  # The model does not join the writes of a note.
         return d.note_end >= 0 if d.flags & os.O_APPEND else d.note_end == int(step.args[2])
     if op in LOCKING:
@@ -55,8 +53,8 @@ def is_skipped(model: Model, process: Process, step: Step, d: Description | None
         return bool(file and file.lease and process.descends_from(file.lease.opener) and not files[1])
     if op in ("renew", "release"):  # The model has commands only for leases and free names.
         return bool((file and file.locks) or (d.file and d.file.is_stored))
-    if op == "expire":
-        return not file or file.lease is not d or d.flags & os.O_ACCMODE == os.O_RDONLY
+    if op == "expire":  # The mount renews a lease while it is locked.
+        return not file or file.lease is not d or d.flags & os.O_ACCMODE == os.O_RDONLY or bool(file.owner_locks)
     if op == "break":  # A token selects one range of one owner.
         return not file or not (file.lease or [len(lock.descriptions) for lock in file.locks] == [1] and
                                 not file.locks[0].was_split)
@@ -72,14 +70,15 @@ def is_binding_open(model: Model, d: Description) -> bool:
 
 def is_fcntl_owner_open(model: Model, process: Process, d: Description) -> bool:
     """Whether the process has locked through another descriptor that may or may not count as the same file."""
-    for lock in (*model.lost, *(lock for file in model.files for lock in file.locks)):
+    for lock in (*model.lost, *model.ended, *(lock for file in model.files for lock in file.granted)):
         other = lock.descriptions[0]
         if lock.owner != ("setlk", process) or other is d:
             continue
         is_related = (other.name == d.name or model.is_same(d, other) or (d.opened and d.opened is other.opened) or
-                      ((file := model.lock_target(d)) and lock in file.locks))
+                      ((file := model.lock_target(d)) and lock in file.granted))
         is_certain = d.file is other.file and (not d.file or model.names_of(d.file)) and not any(
             each.is_of_lease or each.is_lost or (each.is_displaced and not each.file) for each in (d, other))
+        is_certain = is_certain or (d.file and d.file is other.file and d.file.lease)
         if is_related and not is_certain:
             return True
     return False
@@ -93,6 +92,11 @@ def is_lock_open(model: Model, wanted: Lock, step: Step) -> bool:
         return False
     if any(d in waiter.descriptions for waiter in file.waiters):
         return True  # The call races with the waiter's grant.
+    if file.backs_locks_of(process):
+        # The grants have no order, so a waiter races with a second one, and with an flock call that replaces a lock.
+        replaces = wanted.op == "flock" and step.args[1] != "unlock" and any(
+            lock.owner == wanted.owner for lock in file.owner_locks)
+        return any(d in waiter.descriptions or "wait" in step.args or replaces for waiter in file.owner_waiters)
     if any((lock.op == "flock") != (wanted.op == "flock") and d in lock.descriptions for lock in file.locks):
         return True  # The model has no combined locks.
     if wanted.op == "flock" and d.has_requested_setlk and any(lock.owner == ("setlk", process) for lock in file.locks):

@@ -99,6 +99,7 @@ class DefaultTrial:
                 self.unpredicted.append(step)
                 return True
             what = f"{step.op} ({model.describe(description, step.args[step.op == 'open'])})"
+            has_owner_waiters = any(file.owner_waiters for file in model.files)
             removed = model.names.get(step.args[0]) if step.op == "unlink" else None
             # unlink waits only for the release of the first of the caller's locks.
             releases_several = bool(removed and sum(process.descends_from(lock.process) for lock in removed.locks) > 1)
@@ -127,8 +128,8 @@ class DefaultTrial:
                 # A waiter that follows a renamed lease is first granted the old name, which its mount then releases.
                 moved = model.names.get(step.args[1]) if step.op == "rename" else None
                 requeues = bool(moved and moved.lease and moved.waiters)
-                self.settle(requeues or releases_several or step.op in ("close", "expire", "break") or
-                            process.waits_for is not None)
+                self.settle(requeues or releases_several or has_owner_waiters or
+                            step.op in ("close", "expire", "break") or process.waits_for is not None)
             if step.op in LOCKING:
                 self.check_inode_number(process, description)
         except Mismatch as mismatch:
@@ -224,6 +225,8 @@ class DefaultTrial:
                     got = process.on_mount.call(request("fsync", description.number)).result
                     if got != (-errno.ESTALE if is_stale else 0):
                         raise Mismatch(f"fsync then returns {outcome(got)}", f"{process.name} {label}")
+        if any(file.owner_waiters for file in self.state.files):
+            self.observe_waiting_calls()
         if (names := sorted(os.listdir(self.root))) != sorted(self.state.names):
             raise Mismatch("wrong names", f"{names} instead of {sorted(self.state.names)}")
         for name, file in self.state.names.items():
@@ -235,6 +238,15 @@ class DefaultTrial:
                     os.close(fd)
             except OSError as e:
                 raise Mismatch(f"the observer gets {outcome(-e.errno)}", name) from None
+
+    def observe_waiting_calls(self) -> None:
+        """The cluster does not know the waiters among a lease's owners, so compare the counts of the mounts."""
+        for mount, top in enumerate(self.setup.mounts[:2]):
+            with open(f"{top}/.holdfast/status", encoding="utf-8") as f:
+                got = int(re.findall("^waiters=(.*)", f.read(), re.M)[0])
+            wanted = sum(bool(p.waits_for) for p in self.state.processes.values() if p.mount == mount)
+            if got != wanted:
+                raise Mismatch("wrong number of waiting calls", f"mount {mount} has {got} instead of {wanted}")
 
     def observe_file(self, name: str, file: File, fd: int) -> None:
         try:
