@@ -8,6 +8,16 @@
 /* Waiters that one turn of the event loop starts.  Each may examine all owners of its lease. */
 #define WAKES_MAX 16u
 
+bool lease_lock_is_lost(const struct handle *h)
+{
+    const struct lock_owner *l;
+    LIST_FOREACH(l, &h->lock_owners, in_handle) {
+        if (lease_lock_is_held(l) && l->adopted->lost)
+            return true;
+    }
+    return false;
+}
+
 struct lease *lease_lock_find_lease(const struct handle *h, uid_t uid, struct process_id process)
 {
     struct fs *fs = h->fs;

@@ -14,6 +14,9 @@ static inline bool lease_lock_is_held(const struct lock_owner *l)
     return l->adopted != NULL && l->adopted->use == LEASE_PINNED;
 }
 
+/* Return true if the descriptor has a lock on a lease that was lost, rather than released. */
+bool lease_lock_is_lost(const struct handle *h);
+
 /* Return the live, pinned lease that backs a lock of this caller on this descriptor, or NULL. */
 struct lease *lease_lock_find_lease(const struct handle *h, uid_t uid, struct process_id process);
 

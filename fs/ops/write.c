@@ -3,6 +3,7 @@
 #include "fs/compat/core/features.h"
 #include "fs/core/reply.h"
 #include "fs/core/request_progress.h"
+#include "fs/flock/lease_lock.h"
 #include "fs/ops/lease_reinstate.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/ops.h"
@@ -104,7 +105,8 @@ static bool is_stale(const struct handle *h, const struct written_command *comma
     /* A descriptor of one lease reaches a later one only with that lease's token, or by locking it. */
     bool is_replaced = lease != NULL && inode_is_lease(h->inode) && lease->token != h->inode->id &&
                        !handle_owns(h, lease->token, bytes_str(""));
-    return h->lost || (command->token == 0 && is_replaced) ||
+    bool has_lost_lock = h->lease == NULL && lease_lock_is_lost(h);
+    return h->lost || (command->token == 0 && (is_replaced || has_lost_lock)) ||
            (command->verb == COMMAND_NOTE && handle_lost(h));
 }
 

@@ -161,6 +161,19 @@ def test_lock_is_lost_with_its_lease():
         check_all(check, itertools.product(LOCKS))
 
 
+def test_descriptor_with_a_lost_lock_accepts_no_command():
+    with racing() as race:
+        a, _ = race.hosts()
+        fd = a.open("job", os.O_CREAT | os.O_RDWR)
+        pinned(a)
+        fcntl.flock(fd, TRY)
+        race.break_lock(a, "job")
+        wait_until(lambda: attempt(os.fsync, fd) == "ESTALE")
+        later = pinned(a)
+        assert [attempt(os.write, fd, text) for text in (b"renew", b"release")] == ["ESTALE"] * 2
+        os.fsync(later)
+
+
 def test_waiting_owner_locks_the_name_after_the_release():
     with racing() as race:
         a, b = race.hosts()
