@@ -642,6 +642,22 @@ void lock_owner_retarget(struct lock_owner *l, const struct handle *h)
     follow(l, &target);
 }
 
+/* Return true if the descriptor has used a lock on its lease, which has ended.  The lease's path does
+ * not lead to that lock after a rename, because lock owners keep the old one. */
+static bool has_used_ended_lease(const struct handle *h)
+{
+    struct lease *lease =
+        inode_is_lease(h->inode) ? leases_find(&h->fs->leases, h->inode->id) : NULL;
+    const struct lock_owner *l;
+    if (lease == NULL)
+        return false;
+    LIST_FOREACH(l, &lease->lockers, in_lease) {
+        if (has_used(l, h) && !lease_is_live(lease))
+            return true;
+    }
+    return false;
+}
+
 bool handle_lost(const struct handle *h)
 {
     struct lock_owner *l;
@@ -660,7 +676,7 @@ bool handle_lost(const struct handle *h)
         if (l->ranges.n > 0 && has_used(l, h) && !lock_owner_check(l))
             return true;
     }
-    return false;
+    return h->was_locked && has_used_ended_lease(h);
 }
 
 bool handle_owns(const struct handle *h, uint64_t token, struct bytes owner)

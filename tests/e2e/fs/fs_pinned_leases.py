@@ -174,6 +174,17 @@ def test_descriptor_with_a_lost_lock_accepts_no_command():
         os.fsync(later)
 
 
+def test_every_descriptor_of_an_fcntl_lock_reports_the_end_of_a_renamed_lease():
+    with racing() as race:
+        a, _ = race.hosts()
+        first, second = pinned(a), a.open("job")
+        fcntl.lockf(first, TRY, 1)
+        fcntl.lockf(second, TRY, 1, 2)
+        os.rename(a.path("job"), a.path("moved"))
+        os.unlink(a.path("moved"))
+        assert [attempt(os.fsync, fd) for fd in (first, second)] == ["ESTALE"] * 2
+
+
 def test_waiting_owner_locks_the_name_after_the_release():
     with racing() as race:
         a, b = race.hosts()
