@@ -329,7 +329,6 @@ class Model:
         file = self.lock_target(d)
         refuse_if(d.flags & os.O_ACCMODE == os.O_RDONLY, EBADF)
         d.creates_on_close = False
-        refuse_if(self.released_locks(d) and not (file and file.lease), ESTALE, ENOENT)
         refuse_if(d.is_lost or d.is_void, ESTALE)
         refuse_if(d.is_of_lease and file is not d.opened, ESTALE, EPERM, ENOENT)
         if not file or not file.lease:

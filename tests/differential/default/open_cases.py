@@ -52,7 +52,8 @@ def is_skipped(model: Model, process: Process, step: Step, d: Description | None
     if op == "link":  # The model has no linked leases.
         return bool(file and file.lease and process.descends_from(file.lease.opener) and not files[1])
     if op in ("renew", "release"):  # The model has commands only for leases and free names.
-        return bool((file and file.locks) or (d.file and d.file.is_stored))
+        # The manual does not tell what a command does through a descriptor whose lock has ended with a release.
+        return bool((file and file.locks) or (d.file and d.file.is_stored) or model.released_locks(d))
     if op == "expire":  # The mount renews a lease while it is locked.
         return not file or file.lease is not d or d.flags & os.O_ACCMODE == os.O_RDONLY or bool(file.owner_locks)
     if op == "break":  # A token selects one range of one owner.
