@@ -135,6 +135,36 @@ void client_cancel(struct client *c, uint64_t handle)
     (void)handle;
 }
 
+/* The next four serve the connection for history queries. */
+unsigned client_nodes(const struct client *c, struct client_node *ret_nodes, unsigned max)
+{
+    (void)c;
+    (void)ret_nodes;
+    (void)max;
+    return 0;
+}
+
+int client_new(const struct client_config *config, struct client **ret_client)
+{
+    (void)config;
+    *ret_client = (struct client *)pending; /* No stub uses the pointer. */
+    return 0;
+}
+
+void client_set_tls(struct client *c, struct tls_context *tls)
+{
+    (void)c;
+    (void)tls;
+}
+
+void client_close(struct client *c, uint64_t grace_ms, void (*cb)(void *arg), void *arg)
+{
+    (void)c;
+    (void)grace_ms;
+    if (cb != NULL)
+        cb(arg);
+}
+
 bool client_session_live(const struct client *c)
 {
     (void)c;
