@@ -107,7 +107,8 @@ const struct command_row commands[] = {
                 "After a timeout or a signal, 'acquire' spends up to five more seconds releasing a "
                 "lock that may have been granted.  A second signal aborts that.  If it cannot "
                 "confirm that nothing is held, it prints how to release the lock, which may stay "
-                "held until its TTL expires.",
+                "held until its TTL expires.  It also releases a new lease if it cannot print the "
+                "token.",
         .instead = " lock take get grab obtain hold trylock create claim ",
         .options = acquire_options,
     },

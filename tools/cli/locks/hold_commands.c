@@ -220,8 +220,9 @@ static int fail_too_late(const char *what, const struct targets *t, const struct
 /* Return true if the lock may be held although the acquire failed. */
 static bool is_unknown(struct cli *cli, const struct cli_result *r)
 {
+    bool is_granted = r->status == 0 && r->code == LOCK_OK;
     bool unsettled =
-        (r->status == -ETIMEDOUT || r->status == -EINTR || too_late(r)) && !cli_settle(cli);
+        (r->status == -ETIMEDOUT || r->status == -EINTR || is_granted) && !cli_settle(cli);
     return unsettled || r->in_doubt || (r->status == 0 && client_is_session_loss(r->code));
 }
 
@@ -248,10 +249,15 @@ static int report_acquire(struct cli *cli,
     if (r->grant.n != cli_n_needed(opt, t->n))
         return cli_fail_status(cli, -EPROTO, "acquire",
                                "the cluster granted the wrong number of locks");
-    if (!too_late(r))
-        return print_leases(cli, t, r, opt);
-    cli_release_unreported(cli, t->paths, &r->grant);
-    return fail_too_late("acquire", t, &r->grant);
+    code = too_late(r) ? fail_too_late("acquire", t, &r->grant) : print_leases(cli, t, r, opt);
+    if (code == EXIT_DONE && (fflush(stdout) != 0 || ferror(stdout)))
+        code = cli_fail(EXIT_CANT_WRITE,
+                        "acquire: cannot write the fencing token to standard output: %s; "
+                        "releasing the lease, unless its owner already held it",
+                        strerror(errno));
+    if (code != EXIT_DONE)
+        cli_release_unreported(cli, t->paths, &r->grant);
+    return code;
 }
 
 static void warn_may_be_held(const struct targets *t, const char *owner, uint64_t ttl_ms)
