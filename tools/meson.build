@@ -26,7 +26,18 @@ cli_top_files = files('cli/top/model.c', 'cli/term/keys.c', 'cli/top/render.c', 
 cli_joining_files = files('cli/setup/join/admission.c', 'cli/setup/join/invitation.c', 'cli/setup/join/join_token.c')
 cli_name_files = files('cli/core/connect.c', 'cli/core/errors.c', 'cli/core/lock_name.c', 'cli/core/wait.c',
                        'cli/core/working_directory.c')
-cli_run_files = [cli_name_files, files('cli/run/child.c', 'cli/run/descendants.c', 'cli/run/pgoptions.c', 'cli/run/mount_path.c')]
+cli_run_files = [cli_name_files, files(
+  'cli/run/child.c',
+  'cli/run/descendants.c',
+  'cli/run/forward.c',
+  'cli/run/guard.c',
+  'cli/run/helper.c',
+  'cli/run/mount_path.c',
+  'cli/run/pgoptions.c',
+  'cli/run/resident.c',
+  'cli/run/service.c',
+  'cli/run/witness.c',
+)]
 cli_acquire_files = files('cli/core/grant.c', 'cli/run/acquire.c')
 holdfast = executable(
   'holdfast',
@@ -116,6 +127,7 @@ holdfast = executable(
     'cli/run/missing_mount.c',
     'cli/run/nested.c',
     'cli/run/hold.c',
+    'cli/run/stand_in.c',
     'cli/run/wait_message.c',
     'cli/admin/snapshot.c',
     'cli/status/status.c',

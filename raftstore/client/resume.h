@@ -63,6 +63,10 @@ uint64_t client_claimable_of_call(const struct client *c, uint64_t call_id, uint
 int client_claim(
     struct client *c, uint64_t handle, uint64_t timeout_ms, client_result_cb cb, void *arg);
 
+/* Send keepalives for the session of another process, which may still use it.  The caller sends no
+ * commands.  Call directly after client_new(). */
+void client_join_session(struct client *c, uint64_t id);
+
 /* Report CLIENT_SESSION_LOST synchronously if the session's local deadline has passed. */
 void client_check_session(struct client *c);
 

@@ -453,6 +453,16 @@ void session_take_over(struct client *c)
     watch_from(c);
 }
 
+void client_join_session(struct client *c, uint64_t id)
+{
+    struct client_session *s = &c->session;
+    s->id = id;
+    s->seq_end = 1;
+    s->granted_ttl_ms = s->ttl_ms;
+    s->grace_ms = c->config.grace_ms;
+    session_take_over(c);
+}
+
 void client_check_session(struct client *c)
 {
     struct client_session *s = &c->session;

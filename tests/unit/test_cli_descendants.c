@@ -69,7 +69,7 @@ static void preexisting_children_are_not_descendants(void **state)
     assert_int_equal(waitpid(stranger, NULL, 0), stranger);
     descendants_reaped(&d, stranger);
     assert_true(descendants_are_left(&d));
-    descendants_stop(&d, SIGKILL, 0);
+    descendants_stop(&d, SIGKILL, 0, true);
     reap_all(&d);
     assert_false(descendants_are_left(&d));
     descendants_deinit(&d);
@@ -111,7 +111,7 @@ static void stopped_process_receives_the_loss_signal(void **state)
     assert_int_equal(kill(pid, SIGTERM), 0);
     assert_true(process_has_pending(pid, SIGTERM)); /* A stopped process cannot handle it. */
     assert_false(process_has_pending(pid, SIGINT));
-    descendants_stop(&d, SIGTERM, pid);
+    descendants_stop(&d, SIGTERM, pid, true);
     assert_int_equal(waitpid(pid, &status, 0), pid);
     assert_int_equal(child_exit_code(status), 128 + SIGTERM);
     assert_false(process_has_pending(pid, SIGTERM));
@@ -151,7 +151,7 @@ static void descendants_are_stopped_without_a_free_descriptor(void **state)
     int first_free = dup(STDOUT_FILENO);
     (void)close(first_free);
     rlim_t old = set_descriptor_limit((rlim_t)first_free);
-    descendants_stop(&d, SIGKILL, 0);
+    descendants_stop(&d, SIGKILL, 0, true);
     (void)set_descriptor_limit(old);
     (void)kill(pid, SIGTERM);
     assert_int_equal(waitpid(pid, &status, 0), pid);

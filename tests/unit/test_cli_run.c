@@ -147,10 +147,10 @@ struct rig {
     int n_continued;
 };
 
-static void on_signal(void *arg, int number)
+static void on_signal(void *arg, struct signal_note note)
 {
     struct rig *rig = arg;
-    rig->n_signals += number == SIGTERM;
+    rig->n_signals += note.number == SIGTERM;
 }
 
 static void on_continue(void *arg)
@@ -166,7 +166,8 @@ static void rig_init(struct rig *rig)
     assert_int_equal(uv_loop_init(&rig->loop), 0);
     assert_int_equal(sigaction(SIGPIPE, NULL, &old), 0);
     assert_int_equal(child_init(&rig->child, &rig->loop, &callbacks, &old), 0);
-    uv_ref((uv_handle_t *)&rig->child.poll); /* No client keeps the loop alive in this test. */
+    uv_ref((uv_handle_t *)&rig->child
+               .polls[CHILD_SIGNALS]); /* No client keeps the loop alive in this test. */
 }
 
 /* Return: exit code. */
@@ -227,6 +228,15 @@ static void exec_failures_are_reported(void **state)
     }
 }
 
+/* A signal from this process itself would count as one that a failed write has raised. */
+static void receive_sigterm(void)
+{
+    pid_t pid = fork();
+    if (pid == 0)
+        _exit(kill(getppid(), SIGTERM));
+    assert_int_equal(waitpid(pid, NULL, 0), pid);
+}
+
 /* `holdfast run` handles a signal itself until the command has started. */
 static void signals_are_forwarded_once_the_command_runs(void **state)
 {
@@ -236,7 +246,7 @@ static void signals_are_forwarded_once_the_command_runs(void **state)
     char c;
     (void)state;
     rig_init(&rig);
-    assert_int_equal(kill(getpid(), SIGTERM), 0);
+    receive_sigterm();
     while (rig.n_signals == 0)
         (void)uv_run(&rig.loop, UV_RUN_ONCE);
     assert_int_equal(pipe(fds), 0);
@@ -244,7 +254,7 @@ static void signals_are_forwarded_once_the_command_runs(void **state)
     assert_int_equal(child_start(&rig.child, words), 0);
     assert_int_equal(dup2(out, STDOUT_FILENO), STDOUT_FILENO);
     assert_int_equal(read(fds[0], &c, 1), 1); /* The trap is set. */
-    assert_int_equal(kill(getpid(), SIGTERM), 0);
+    receive_sigterm();
     assert_int_equal(rig_end(&rig), 9);
     assert_int_equal(rig.n_signals, 1);
     (void)close(fds[0]);
@@ -273,7 +283,7 @@ static void all_descendants_are_signalled(void **state)
     assert_true(orphan > 0 && kill(orphan, 0) == 0);
     child_stop(&rig.child, SIGKILL);
     assert_int_equal(rig_end(&rig), 128 + SIGKILL);
-    assert_int_equal(kill(orphan, 0), -1); /* The orphan was reparented to this process. */
+    assert_int_equal(kill(orphan, 0), -1); /* The orphan was reparented to the guard. */
     (void)close(fds[0]);
     (void)close(fds[1]);
     (void)close(out);

@@ -1,5 +1,6 @@
 /* Entry point of the `holdfast` command-line tool: parses options and runs the subcommand. */
 #include "tools/cli/help/commands.h"
+#include "tools/cli/run/guard.h"
 
 #include "raftstore/base/stdio_fds.h"
 #include "raftstore/base/version.h"
@@ -8,6 +9,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/prctl.h>
 
 #define TIMEOUT_MS 10000
 
@@ -205,6 +207,18 @@ static char *variable(const char *name)
     return value;
 }
 
+/* Returns only in process 1 of a PID namespace, which the kernel protects. */
+static void die_of(int number)
+{
+    sigset_t set;
+    (void)prctl(PR_SET_DUMPABLE, 0); /* The core dump of interest is that of the command. */
+    (void)signal(number, SIG_DFL);
+    (void)sigemptyset(&set);
+    (void)sigaddset(&set, number);
+    (void)raise(number);
+    (void)sigprocmask(SIG_UNBLOCK, &set, NULL);
+}
+
 int main(int argc, char **argv)
 {
     struct cli cli = {.timeout_ms = TIMEOUT_MS, .mount = variable("HOLDFAST_MOUNT")};
@@ -213,6 +227,7 @@ int main(int argc, char **argv)
     const char *cluster = variable("HOLDFAST_CLUSTER");
     struct sigaction ignore = {.sa_handler = SIG_IGN};
     stdio_fds_reserve();
+    helper_set_command_line(argc, argv);
     (void)sigaction(SIGPIPE, &ignore, &cli.old_pipe);
     if (uv_loop_init(&cli.loop) < 0)
         return cli_fail(EXIT_UNAVAILABLE,
@@ -230,5 +245,7 @@ int main(int argc, char **argv)
     /* EPIPE is normal: `ls | head`. */
     if (fflush(stdout) != 0 && errno != EPIPE && code == EXIT_DONE)
         code = cli_fail(EXIT_CANT_WRITE, "cannot write to standard output: %s", strerror(errno));
+    if (cli.final_signal != 0)
+        die_of(cli.final_signal);
     return code;
 }

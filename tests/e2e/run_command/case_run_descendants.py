@@ -119,7 +119,7 @@ def descendants_keep_the_lock(bench):
         check(not bench.is_free(name) and p.poll() is None, "the lock of a command that left something")
         p.send_signal(signal.SIGUSR1)  # Forwarded only to the command.
         os.kill(pid, signal.SIGKILL)
-        equal(p.wait(SECONDS), 3 if name == "left-child" else 130, "exit code")
+        equal(p.wait(SECONDS), 3 if name == "left-child" else -signal.SIGINT, "exit code")
         check(bench.is_free(name), "the lock when all have ended")
         equal(p.stderr.read(), "", "remaining stderr of run")
 
@@ -276,7 +276,8 @@ def ctrl_c_is_delivered_once(bench):
             check(not bench.is_free(name), "the lock is free although processes survived Ctrl-C")
         for one in pids.values():
             os.kill(one, signal.SIGKILL)
-        equal(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]), 130 if name == "ends" else 137, "exit code")
+        equal(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]), -signal.SIGINT if name == "ends" else 137,
+              "exit code")
         os.close(fd)
         heard = ["child", "command"] + (["daemon"] if name == "ends" else [])
         equal(sorted(line for line in log.lines() if "SIG" in line), [f"{who} SIGINT" for who in heard],

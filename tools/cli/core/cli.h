@@ -79,6 +79,8 @@ struct cli {
     bool timeout_given;
     uint64_t end_mono_ns; /* Monotonic time at which --timeout expires. */
     bool interrupted;     /* SIGINT or SIGTERM was received. */
+    int final_signal;     /* The program dies of this signal instead of exiting; 0 = none. */
+    bool leaves_session;  /* cli_disconnect() does not close the session. */
     bool client_gone;
     char query_text[300]; /* Error message from the last query, or "". */
     uv_signal_t signals[2];

@@ -225,7 +225,7 @@ void cli_disconnect(struct cli *cli)
         forget_socket(cli);
         return;
     }
-    client_close(cli->client, CLOSE_GRACE_MS, on_client_gone, cli);
+    client_close(cli->client, cli->leaves_session ? 0 : CLOSE_GRACE_MS, on_client_gone, cli);
     while (!cli->client_gone)
         (void)uv_run(&cli->loop, UV_RUN_ONCE);
     cli->client = NULL;

@@ -26,10 +26,10 @@ struct dev {
     bool has_failed;
 };
 
-static void on_signal(void *arg, int number)
+static void on_signal(void *arg, struct signal_note note)
 {
     struct dev *d = arg;
-    d->stop_signal = number;
+    d->stop_signal = note.number;
 }
 
 static void on_continue(void *arg)

@@ -1,8 +1,8 @@
 /* Finds and signals the descendants of the command that `holdfast run` starts.
  *
- * This process is a subreaper (PR_SET_CHILD_SUBREAPER), so every orphaned descendant becomes its
- * child, even after a double fork or setsid().  All descendants have therefore exited once it has
- * no children, and until then /proc shows them as a tree below it. */
+ * The guard (guard.h) is a subreaper, so every orphaned descendant becomes its child, even after a
+ * double fork or setsid().  All descendants have therefore exited once it has no children, and until
+ * then /proc shows them as a tree below it.  If the guard dies, `run` takes its place. */
 #include "tools/cli/run/run.h"
 
 #include <dirent.h>
@@ -255,7 +255,7 @@ static struct processes list_tree(const struct descendants *d, enum selection se
 {
     struct processes all = list_all();
     struct processes tree = {xcalloc(all.n + 1, sizeof *tree.list), 0, all.incomplete};
-    add_children(d, selection, &all, getpid(), &tree);
+    add_children(d, selection, &all, d->guard != 0 ? d->guard : getpid(), &tree);
     for (size_t i = 0; i < tree.n; i++)
         if (selection == SELECT_ALL || !is_run(tree.list[i].pid))
             add_children(d, selection, &all, tree.list[i].pid, &tree);
@@ -287,10 +287,16 @@ static bool have_children(void)
     return waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) == 0;
 }
 
+void descendants_init_guard(struct descendants *d)
+{
+    *d = (struct descendants){.children_fd = -1};
+    spare_fd = eventfd(0, EFD_CLOEXEC); /* The guard has closed the inherited one. */
+}
+
 void descendants_init(struct descendants *d)
 {
     struct sigevent event = {.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGCHLD};
-    *d = (struct descendants){0};
+    *d = (struct descendants){.children_fd = -1};
     if (spare_fd < 0)
         spare_fd = eventfd(0, EFD_CLOEXEC);
     /* Exclude children that predate the command only if the rescan timer can be created.  Otherwise
@@ -373,24 +379,26 @@ void descendants_signal(struct descendants *d, int number, pid_t command)
     free(tree.list);
 }
 
-void descendants_stop(const struct descendants *d, int number, pid_t command)
+void descendants_stop(const struct descendants *d, int number, pid_t command, bool continues)
 {
     struct processes signaled = {0};
-    bool retry = true;
-    if (command != 0)
+    bool is_final = number == SIGKILL || number == SIGSTOP, is_new = true;
+    if (command != 0 && is_final)
         (void)kill(command, number); /* Do not wait for the /proc scan. */
-    for (unsigned i = 0; retry && i < PASSES_MAX; i++) {
-        struct processes now = list_tree_retrying(d, SELECT_ALL);
-        retry = false;
+    for (unsigned i = 0; is_new && i < (is_final ? PASSES_MAX : 1); i++) {
+        struct processes now = list_tree_retrying(d, is_final ? SELECT_ALL : SELECT_DIRECT);
+        if (command != 0 && !is_final)
+            (void)kill(command, number);
+        is_new = false;
         for (size_t k = 0; k < now.n; k++) {
             const struct process *p = &now.list[k];
             if (signaled.n > 0 && bsearch(p, signaled.list, signaled.n, sizeof *p, by_pid) != NULL)
                 continue;
             if (p->pid != command)
                 (void)kill(p->pid, number);
-            if (p->state == 'T')
+            if (p->state == 'T' && continues && !is_final)
                 (void)kill(p->pid, SIGCONT); /* A stopped process cannot handle the signal. */
-            retry = true;
+            is_new = true;
         }
         free(signaled.list);
         signaled = now;
@@ -398,6 +406,33 @@ void descendants_stop(const struct descendants *d, int number, pid_t command)
             qsort(signaled.list, signaled.n, sizeof *signaled.list, by_pid);
     }
     free(signaled.list);
+}
+
+bool descendants_have_foreign(const struct descendants *d)
+{
+    struct processes tree = list_tree(d, SELECT_ALL);
+    bool is_found = false;
+    for (size_t i = 0; i < tree.n && !is_found; i++)
+        is_found = kill(tree.list[i].pid, 0) < 0 && errno == EPERM;
+    free(tree.list);
+    /* With hidepid=, /proc does not show the processes of other users. */
+    return is_found || (tree.n == 0 && have_children());
+}
+
+void descendants_open_children(struct descendants *d)
+{
+    char byte;
+    d->children_fd = proc_is_ours() ? open("/proc/thread-self/children", O_RDONLY | O_CLOEXEC) : -1;
+    (void)!pread(d->children_fd, &byte, 1, 0); /* The first read allocates the kernel's buffer. */
+}
+
+void descendants_kill_children(const struct descendants *d)
+{
+    char text[4096], *at = text;
+    ssize_t n = pread(d->children_fd, text, sizeof text - 1, 0);
+    text[n > 0 ? n : 0] = '\0';
+    for (long pid; (pid = strtol(at, &at, 10)) > 0 && *at == ' ';)
+        (void)kill((pid_t)pid, SIGKILL);
 }
 
 /* ---- Unresponsive processes ------------------------------------------------------------------ */

@@ -142,11 +142,8 @@ static void on_kept(void *arg, const struct client_result *result)
     }
 }
 
-/* Switch a lease from its initial TTL, the minimum hold time (--at-least), to automatic renewal
- * with the TTL given by --ttl. */
-static void keep(struct run_hold *h, unsigned i)
+int run_renew_lease(struct run *r, unsigned i, client_result_cb cb, void *arg)
 {
-    struct run *r = h->run;
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path = pack_binary(bytes_str(r->places[r->grant.index[i]].path));
     command.op = LOCK_OP_RENEW;
@@ -155,10 +152,11 @@ static void keep(struct run_hold *h, unsigned i)
     command.n_paths = 1;
     command.token = r->grant.token[i];
     command.ttl_ms = with_grace(r, r->cli->session_ttl_ms);
-    uint64_t timeout_ms = r->cli->session_ttl_ms / 3 + 1;
-    h->renewing = client_command(r->cli->client, &command, timeout_ms, on_kept, h, NULL) == 0;
+    return client_command(r->cli->client, &command, r->cli->session_ttl_ms / 3 + 1, cb, arg, NULL);
 }
 
+/* Switch each lease from its initial TTL, the minimum hold time (--at-least), to automatic renewal
+ * with the TTL given by --ttl. */
 static void check_leases(uv_timer_t *timer)
 {
     struct run *r = timer->data;
@@ -167,7 +165,7 @@ static void check_leases(uv_timer_t *timer)
         struct run_hold *h = &r->holds[i];
         uint64_t end_ns = h->lease != NULL ? client_lease_deadline_boot_ns(h->lease) : 0;
         if (end_ns != 0 && end_ns < soon_ns && !h->auto_renewed && !h->renewing)
-            keep(h, i);
+            h->renewing = run_renew_lease(r, i, on_kept, h) == 0;
     }
 }
 
@@ -219,15 +217,23 @@ int run_hold_begin(struct run *r)
     return client_session_live(r->cli->client) ? 0 : -ESTALE;
 }
 
+uint64_t run_hold_deadline_boot_ns(const struct run *r)
+{
+    const struct client *client = r->cli->client;
+    uint64_t first_ns = UINT64_MAX;
+    if (!run_uses_leases(r))
+        return client_session_live(client) ? client_info(client).session_deadline_boot_ns : 0;
+    for (unsigned i = 0; i < r->grant.n; i++) {
+        const struct client_lease *lease = r->holds[i].lease;
+        uint64_t end_ns = lease != NULL ? client_lease_deadline_boot_ns(lease) : 0;
+        first_ns = end_ns < first_ns ? end_ns : first_ns;
+    }
+    return first_ns;
+}
+
 bool run_hold_is_live(const struct run *r)
 {
-    bool live = true;
-    if (!run_uses_leases(r))
-        return client_session_live(r->cli->client);
-    for (unsigned i = 0; i < r->grant.n; i++)
-        live = live && r->holds[i].lease != NULL &&
-               client_lease_deadline_boot_ns(r->holds[i].lease) > now_boot_ns();
-    return live;
+    return run_hold_deadline_boot_ns(r) > now_boot_ns() && !r->child.state->is_lost;
 }
 
 uint64_t run_hold_grace_end_boot_ns(const struct run *r)
@@ -257,15 +263,12 @@ static void on_verified(void *arg, const struct client_reply *reply)
 bool run_hold_was_taken(struct run *r)
 {
     struct client *client = r->cli->client;
-    uint64_t end_ns =
-        run_uses_leases(r) ? UINT64_MAX : client_info(client).session_deadline_boot_ns;
+    uint64_t end_ns = run_hold_deadline_boot_ns(r);
     for (unsigned i = 0; i < r->grant.n; i++) {
         Hf__Query query = HF__QUERY__INIT;
         query.what = HF__QUERY__WHAT__TOKEN;
         query.token = r->grant.token[i];
         r->n_verifying += client_query(client, &query, RESPONSE_MS, false, on_verified, r) == 0;
-        if (run_uses_leases(r) && client_lease_deadline_boot_ns(r->holds[i].lease) < end_ns)
-            end_ns = client_lease_deadline_boot_ns(r->holds[i].lease);
     }
     r->kept_boot_ns = deadline_grace_end(end_ns, end_ns, r->cli->grace_ms);
     if (r->n_verifying > 0)

@@ -3,14 +3,16 @@
  * The locks are bound to this process's session.  The local clock determines how long they remain
  * valid.  If that deadline passes without a response from the cluster, or a lock is broken, the
  * command is signaled.  It is killed when the grace period ends, and only then does the cluster
- * grant an expired lock to another client. */
+ * grant an expired lock to another client.  The guard (guard.h) does both if this process cannot. */
 #include "tools/cli/run/run.h"
 
+#include "raftstore/client/deadline.h"
 #include "raftstore/client/resume.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #define RETRY_MS 500   /* Delay before retrying a query that failed with EBUSY. */
@@ -51,8 +53,10 @@ static void begin_grace(struct run *r)
 {
     child_begin_grace(&r->child);
     (void)uv_timer_stop(&r->patience);
+    uint64_t end_ns = run_hold_grace_end_boot_ns(r);
     r->grace = (struct boot_timer){.cb = on_grace_end, .arg = r};
-    boot_timer_set(client_timers(r->cli->client), &r->grace, run_hold_grace_end_boot_ns(r));
+    boot_timer_set(client_timers(r->cli->client), &r->grace, end_ns);
+    child_set_deadlines(&r->child, (struct job_deadlines){r->child.state->late_boot_ns, 0, end_ns});
 }
 
 /* Return the locks' names and fencing tokens.  The caller frees the result. */
@@ -76,11 +80,13 @@ void run_lose(struct run *r, const char *why)
     if (!relies(r))
         return;
     r->lost = true;
-    child_stop(&r->child, number);
+    bool is_signaled = atomic_exchange(&r->child.state->is_lost, true);
     if (r->cli->grace_ms != 0)
         begin_grace(r);
     else
         (void)uv_timer_start(&r->patience, on_late, LATE_MS, LATE_MS); /* Cannot fail. */
+    if (!is_signaled)
+        child_stop(&r->child, number);
     char *names = names_and_tokens(r);
     if (known != NULL)
         (void)snprintf(name, sizeof name, "SIG%s", known);
@@ -176,6 +182,23 @@ static void check_deadline(struct run *r)
         run_lose(r, run_lost_silence(r));
 }
 
+static void publish_deadlines(uv_prepare_t *handle)
+{
+    struct run *r = handle->data;
+    uint64_t at_ns = run_hold_deadline_boot_ns(r), grace_ms = r->cli->grace_ms;
+    if (r->lost)
+        return;
+    at_ns = at_ns != 0                            ? at_ns
+            : r->child.state->signal_boot_ns != 0 ? r->child.state->signal_boot_ns
+                                                  : 1;
+    child_set_deadlines(
+        &r->child,
+        (struct job_deadlines){
+            .late_boot_ns = deadline_before_grace(at_ns, r->cli->session_ttl_ms / 3),
+            .signal_boot_ns = at_ns,
+            .kill_boot_ns = grace_ms != 0 ? deadline_grace_end(at_ns, at_ns, grace_ms) : 0});
+}
+
 /* ---- The time limit -------------------------------------------------------------------------- */
 
 /* Unlike after a loss, the locks stay held until every process has exited. */
@@ -198,10 +221,11 @@ static void on_limit(struct boot_timer *timer)
 
 /* ---- Signals --------------------------------------------------------------------------------- */
 
-static void on_signal(void *arg, int number)
+static void on_signal(void *arg, struct signal_note note)
 {
     struct run *r = arg;
-    r->stop_signal = number;
+    r->stop_signal = note.number;
+    r->is_stopped_by_parent = note.sender != 0 && note.sender == (uint32_t)getppid();
     r->cli->interrupted = true;
 }
 
@@ -307,9 +331,11 @@ static int run_it(struct run *r, bool *ret_ran)
     *ret_ran = false;
     r->was_taken = false; /* An earlier grant may have been released. */
     set_environment(r);
+    publish_deadlines(&r->publish);
     int error = child_start(&r->child, r->command);
     if (error < 0)
         return cli_fail(EXIT_OS, "cannot start the command: %s", strerror(-error));
+    (void)uv_prepare_start(&r->publish, publish_deadlines); /* Cannot fail. */
     uint64_t start_ns = clock_boot_ns(clock_system());
     r->limit = (struct boot_timer){.cb = on_limit, .arg = r};
     if (r->opt->at_most_ms != 0)
@@ -329,6 +355,7 @@ static int run_it(struct run *r, bool *ret_ran)
     while (!r->child.over && !r->gave_up)
         (void)uv_run(&cli->loop, UV_RUN_ONCE);
     (void)uv_timer_stop(&r->patience);
+    (void)uv_prepare_stop(&r->publish);
     boot_timer_stop(client_timers(cli->client), &r->grace);
     boot_timer_stop(client_timers(cli->client), &r->limit);
     return r->is_overtime ? EXIT_OVERTIME : child_exit_code(r->child.status);
@@ -337,14 +364,18 @@ static int run_it(struct run *r, bool *ret_ran)
 static int hold_and_run_it(struct run *r)
 {
     bool ran;
+    service_begin_wait(&r->service);
     int code = cli_connect(r->cli, true);
     if (code == EXIT_DONE)
         code = run_check_nested(r);
     if (code == EXIT_DONE)
         code = run_acquire(r);
+    (void)uv_timer_stop(&r->service);
     if (!r->held)
         return code;
     code = run_it(r, &ran);
+    if (r->child.is_unguarded) /* The command's `kill -9 $PPID` means this process. */
+        (void)raise(SIGKILL);
     /* The command may have run past the deadline while this process was stopped. */
     bool overslept = !r->lost && r->child.pid != 0 && !run_hold_is_live(r);
     if (overslept || (ran && !r->lost && run_hold_was_taken(r))) {
@@ -357,7 +388,8 @@ static int hold_and_run_it(struct run *r)
     r->result = LOCK_OUTCOME_EXITED + (uint32_t)(r->lost ? EXIT_LOST : code);
     client_set_outcome(r->cli->client, r->result, r->run_ms);
     if (r->lost) {
-        if (run_uses_leases(r)) /* Some of the leases may still be held. */
+        r->cli->leaves_session = !r->child.over && r->child.state->is_keeping;
+        if (run_uses_leases(r) && !r->cli->leaves_session) /* Some leases may still be held. */
             run_release(r);
         return EXIT_LOST;
     }
@@ -379,6 +411,16 @@ static int hold_and_run(struct run *r)
         span_set_status(span, SPAN_ERROR, "the locks were lost");
     span_end(span);
     return code;
+}
+
+/* A shell abandons its script after Ctrl-C only if the current step has died of the signal.  A parent
+ * that has interrupted the wait itself expects an exit code. */
+static int signal_to_die_of(const struct run *r, int code)
+{
+    int number = r->child.pid == 0              ? (r->is_stopped_by_parent ? 0 : r->stop_signal)
+                 : WIFSIGNALED(r->child.status) ? WTERMSIG(r->child.status)
+                                                : 0;
+    return (number == SIGINT || number == SIGQUIT) && code == 128 + number ? number : 0;
 }
 
 static int check_usage(const struct cli_options *options, int n, char **words)
@@ -410,7 +452,7 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
                     .command = options->command,
                     .words = words,
                     .n_words = (unsigned)n};
-    const struct child_callbacks callbacks = {on_signal, on_continue, &r};
+    const struct child_callbacks callbacks = {on_signal, on_continue, &r, run_keep_locks};
     TAILQ_INIT(&r.requests);
     cli_wait_begin(r.lock->wait_ms);
     code = run_resolve_arguments(&r);
@@ -424,8 +466,11 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
         (void)uv_timer_init(&cli->loop, &r.retry); /* Cannot fail. */
         (void)uv_timer_init(&cli->loop, &r.patience);
         (void)uv_timer_init(&cli->loop, &r.renew_timer);
-        r.retry.data = r.patience.data = r.renew_timer.data = &r;
-        r.child.command_only = r.opt->command_only;
+        (void)uv_timer_init(&cli->loop, &r.service);
+        (void)uv_prepare_init(&cli->loop, &r.publish);
+        r.retry.data = r.patience.data = r.renew_timer.data = r.publish.data = &r;
+        r.child.state->command_only = r.opt->command_only;
+        r.child.loss_signal = loss_signal(&r);
         cli->own_signals = true;
         cli->open_with_acquire = true;
         cli->session_ttl_ms = r.lock->ttl_ms != 0 ? r.lock->ttl_ms : CLI_SESSION_TTL_MS;
@@ -435,6 +480,9 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
         cli->on_gap = on_gap;
         cli->watch_arg = &r;
         code = hold_and_run(&r);
+        cli->final_signal = signal_to_die_of(&r, code);
+        uv_close((uv_handle_t *)&r.service, NULL);
+        uv_close((uv_handle_t *)&r.publish, NULL);
         uv_close((uv_handle_t *)&r.retry, NULL);
         uv_close((uv_handle_t *)&r.patience, NULL);
         run_hold_deinit(&r);

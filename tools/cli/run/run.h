@@ -4,7 +4,13 @@
  *     missing_mount.c  detects paths on a mount that is not available
  *     mount_path.c     resolves a path to its mount and lock name
  *     pgoptions.c      passes fencing tokens to PostgreSQL
- *     child.c          starts the command; handles signals and job control
+ *     child.c          starts the command; follows its state, also in job control
+ *     forward.c        forwards signals
+ *     guard.c          the process that ends the job if this one dies or stops (guard.h)
+ *     witness.c        the process that tells a signal to the group from one to this process
+ *     resident.c       locks the guard's memory
+ *     stand_in.c       renews the locks from the guard
+ *     service.c        passes systemd's protocols through
  *     descendants.c    tracks the command's descendants
  *     nested.c         detects locks that an enclosing run already holds
  *     acquire.c        acquires all of the locks, or some of a pool
@@ -16,6 +22,7 @@
 
 #include "tools/cli/core/cli.h"
 #include "tools/cli/core/wait.h"
+#include "tools/cli/run/guard.h"
 
 #include "raftstore/client/boot_timer.h"
 #include "raftstore/client/lease.h"
@@ -99,9 +106,12 @@ struct pids {
     size_t n;
 };
 
-/* Tracks the command's descendants.  This process is their subreaper, so every process below it is
- * one, except for children inherited across exec, such as the one for `> >(tee log)` in a shell. */
+/* Tracks the command's descendants: every process below the guard.  Without a guard, they are the
+ * processes below this one, except for children inherited across exec, such as the one for
+ * `> >(tee log)` in a shell. */
 struct descendants {
+    pid_t guard;           /* 0: there is none, or this process is the guard. */
+    int children_fd;       /* See descendants_open_children(). */
     struct pids inherited; /* Children that existed before the command started. */
     struct pids signaled;  /* Processes that have received the latest termination signal. */
     timer_t rescan;        /* Raises SIGCHLD to repeat a failed scan of /proc. */
@@ -110,6 +120,7 @@ struct descendants {
 
 /* Record the existing children.  Call this before starting the command. */
 void descendants_init(struct descendants *d);
+void descendants_init_guard(struct descendants *d); /* All children belong to the job. */
 void descendants_deinit(struct descendants *d);
 /* Forget a child that has been reaped. */
 void descendants_reaped(struct descendants *d, pid_t pid);
@@ -134,8 +145,19 @@ void descendants_begin_signal(struct descendants *d, pid_t group);
  * @command: PID of the command, which is signaled first; 0 if it has exited. */
 void descendants_signal(struct descendants *d, int number, pid_t command);
 
-/* Signal all descendants, including those forked meanwhile.  Stopped processes also get SIGCONT. */
-void descendants_stop(const struct descendants *d, int number, pid_t command);
+/* Signal the descendants that exist.  Only SIGKILL and SIGSTOP also reach those that are forked
+ * meanwhile, because the others may be doing a cleanup.
+ *
+ * @continues: stopped processes also get SIGCONT. */
+void descendants_stop(const struct descendants *d, int number, pid_t command, bool continues);
+
+/* Return true if the job has a process that this one may not signal. */
+bool descendants_have_foreign(const struct descendants *d);
+
+/* Kill the children of this process, without the memory that a scan of /proc needs in the kernel.
+ * Their children then take their place.  Needs descendants_open_children(). */
+void descendants_kill_children(const struct descendants *d);
+void descendants_open_children(struct descendants *d);
 
 /* Return true if the signal is pending and unblocked in the process.  If that lasts for seconds,
  * the process is frozen, traced or in uninterruptible sleep. */
@@ -153,28 +175,52 @@ char *ancestor_getenv(const char *name);
 /* ---- child.c --------------------------------------------------------------------------------- */
 
 struct child_callbacks {
-    void (*on_signal)(void *arg, int number); /* A signal arrived while no command is running. */
-    void (*on_continue)(void *arg);           /* This process resumed after being stopped. */
+    /* A signal arrived while no command is running. */
+    void (*on_signal)(void *arg, struct signal_note note);
+    /* This process resumed after being stopped, or the guard has signaled the loss of the locks. */
+    void (*on_continue)(void *arg);
     void *arg;
+    void (*keep_locks)(void *arg); /* See struct guard_config. */
+};
+
+enum child_channel { CHILD_SIGNALS, CHILD_GUARD, CHILD_WITNESS, CHILD_CHANNELS };
+
+/* A termination signal that is about to be forwarded. */
+struct held_signal {
+    bool is_held;
+    bool is_from_guard;
+    uint32_t sender;
 };
 
 /* The command's process, and this process's signals, which are blocked and read from a signalfd. */
 struct child {
     struct child_callbacks callbacks;
     uv_loop_t *loop;
-    uv_poll_t poll;
-    int signal_fd;
+    uv_poll_t polls[CHILD_CHANNELS];
+    int fds[CHILD_CHANNELS];
     sigset_t old_mask;
-    struct sigaction old[4]; /* Original dispositions of the signals that child_init() changes. */
-    bool command_only;       /* Ignore the command's descendants, unless the locks are lost. */
-    bool in_grace;           /* The locks are lost, and SIGKILL is due or was sent. */
-    pid_t pid;               /* 0 until the command is started. */
-    int error_fd;            /* Pipe that carries the errno of a failed exec. */
-    int ending;              /* Latest termination signal received; 0 = none. */
+    struct sigaction old_child, old_pipe; /* Dispositions that the command gets back. */
+    sigset_t ignored;                     /* At the start, as under nohup(1). */
+    struct job_state *state;              /* Shared with the guard. */
+    int loss_signal;                      /* What the guard sends at the locks' deadline. */
+    bool in_grace;                        /* The locks are lost, and SIGKILL is due or was sent. */
+    pid_t pid;                            /* 0 until the command is started. */
+    pid_t guard, witness;                 /* 0 before the start and once reaped. */
+    bool is_unguarded;                    /* The guard was killed, so the job is killed too. */
+    int error_fd;                         /* Carries the errno of a failed exec. */
+    unsigned n_stops; /* The stops of the command that this process has followed. */
     struct descendants descendants;
     bool ended; /* The command has exited. */
-    bool over;  /* The command and, unless command_only, its descendants have exited. */
+    bool over;  /* The command and, unless job_state.command_only, its descendants have exited. */
     int status; /* Wait status of the command. */
+
+    /* Used by forward.c. */
+    int ending;          /* Latest termination signal that was forwarded; 0 = none. */
+    uint64_t suspend_ms; /* Loop time of a SIGTSTP that no SIGCONT has followed; otherwise 0. */
+    struct held_signal held[SIGTERM + 1];
+    uv_timer_t merge;
+    bool has_witness;
+    uint32_t n_queries; /* To the witness. */
 };
 
 /* Set up signal handling.  Call this while the process has only one thread.
@@ -187,12 +233,14 @@ int child_init(struct child *c,
                const struct sigaction *old_pipe);
 
 /* Start the command in this process group, with the original signal mask and dispositions.  The
- * command is killed if this process dies.  Return: 0, or a negative errno if it cannot be forked.
- */
+ * job is killed if this process dies.  Return: 0, or a negative errno if it cannot be forked. */
 int child_start(struct child *c, char **command);
 
 /* After the command has exited, return the negative errno of a failed exec, or 0. */
 int child_exec_error(const struct child *c);
+
+/* Tell the guard when it must act.  Call this before child_start(), and after each change. */
+void child_set_deadlines(struct child *c, struct job_deadlines d);
 
 /* Signal the command and all its descendants after the locks were lost. */
 void child_stop(const struct child *c, int number);
@@ -201,11 +249,33 @@ void child_stop(const struct child *c, int number);
  * --command-only, and ignores job control stops so that it can send SIGKILL on time. */
 void child_begin_grace(struct child *c);
 
-/* Free the resources.  A command that is still running is killed when this process exits. */
+/* Free the resources.  This kills a command that is still running, but not its descendants.  A guard that
+ * renews the locks stays. */
 void child_deinit(struct child *c);
 
 /* Convert a wait status to a shell exit code: the exit status, or 128 plus the signal number. */
 int child_exit_code(int status);
+
+/* Return the bit of job_state.fatal_signals for a wait status, or 0. */
+uint64_t child_fatal_signal_bit(int status);
+
+/* Continue the guard and the witness if a signal has stopped them. */
+void child_continue_helpers(const struct child *c);
+
+/* ---- forward.c, resident.c, service.c -------------------------------------------------------- */
+
+/* Handle this process's pending signals, or one that the guard has received. */
+void forward_read_signals(struct child *c);
+void forward_from_guard(struct child *c, struct signal_note note);
+
+/* Lock the guard's code and data, and the memory that it shares, as far as that is allowed. */
+void resident_lock_memory(const void *shared, size_t size);
+
+/* Keep systemd from timing out a service that waits for its locks, until the caller stops the timer. */
+void service_begin_wait(uv_timer_t *timer);
+
+/* In the command's process: take over the variables that name the process `run`. */
+void service_become_command(pid_t run);
 
 /* ---- run.c ----------------------------------------------------------------------------------- */
 
@@ -238,6 +308,8 @@ struct run {
     uv_timer_t retry; /* Retries the query that checks whether the locks are still held. */
     /* Delays messages about a busy lock or about processes that have not exited. */
     uv_timer_t patience;
+    uv_timer_t service;      /* See service_begin_wait(). */
+    uv_prepare_t publish;    /* Tells the guard the deadlines before the loop blocks. */
     struct boot_timer grace; /* Fires when the grace period ends. */
     struct boot_timer limit; /* Fires at the end of --at-most, and of the grace period after it. */
     bool is_overtime;        /* --at-most has ended. */
@@ -249,6 +321,7 @@ struct run {
     bool needs_check;        /* A lock may have been lost before the command started. */
     bool gave_up;            /* A signaled process did not exit: stop waiting for it. */
     int stop_signal;         /* Signal received before the command started. */
+    bool is_stopped_by_parent;
     /* Used by acquire.c. */
     struct run_requests requests; /* Acquire requests in flight. */
     /* Result of the latest acquire attempt, which may consist of several requests. */
@@ -280,6 +353,9 @@ struct run {
     uint64_t kept_boot_ns;  /* The locks cannot expire before this time. */
     uint64_t least_boot_ns; /* End of the minimum hold time (--at-least). */
     uv_timer_t renew_timer; /* Periodically checks whether leases need renewal. */
+    /* Used by stand_in.c, in the guard. */
+    bool is_standing_in;
+    uint64_t stand_in_boot_ns; /* When the leases are renewed next. */
 };
 
 /* Return the held paths, or else all, as "a, b, c" for a message.  The caller frees the string. */
@@ -345,6 +421,12 @@ bool run_uses_leases(const struct run *r);
  * Return: 0, -EINTR, -ETIMEDOUT, or -ESTALE if the locks have already expired. */
 int run_hold_begin(struct run *r);
 
+/* Return the local deadline of the lock that expires first, without its grace period; 0 if it is lost. */
+uint64_t run_hold_deadline_boot_ns(const struct run *r);
+
+/* Renew the lease `i` of the grant for --ttl, unless it lasts longer.  Return: as client_command(). */
+int run_renew_lease(struct run *r, unsigned i, client_result_cb cb, void *arg);
+
 /* Return true if the locks are still valid according to the local clock. */
 bool run_hold_is_live(const struct run *r);
 
@@ -374,6 +456,11 @@ void run_hold_end(struct run *r, int exit_code);
 
 /* Stop tracking the leases.  Call this before closing the client. */
 void run_hold_deinit(struct run *r);
+
+/* ---- stand_in.c ------------------------------------------------------------------------------ */
+
+/* The callback guard_config.keep_locks.  @arg: the run. */
+void run_keep_locks(void *arg);
 
 /* ---- The subcommand -------------------------------------------------------------------------- */
 

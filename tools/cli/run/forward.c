@@ -1,0 +1,183 @@
+/* Receives the signals of `holdfast run`, and forwards those that the command has not received.
+ *
+ * The kernel signals the newest process of a group first, so the witness (guard.h) has a signal to
+ * the group before this process does. */
+#include "tools/cli/run/run.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* timeout(1) and systemd signal this process, and then its group or unit.  A termination signal waits
+ * this long for such a second one, with which it would merge in the bare command. */
+#define MERGE_MS        50u
+#define WITNESS_POLL_MS 20
+#define WITNESS_POLLS   50u
+#define BATCH_MAX       64u
+
+/* Signals that arrived together. */
+struct batch {
+    struct signalfd_siginfo own[BATCH_MAX];
+    unsigned n_own;
+    sigset_t of_group;
+};
+
+static bool is_termination(int number)
+{
+    return number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT;
+}
+
+static bool ends_descendants(const struct child *c, int number)
+{
+    return is_termination(number) && !c->state->command_only && !sigismember(&c->ignored, number);
+}
+
+/* A command that has received a signal with the group, or has sent it, decides what happens:
+ * descendants outside the group get it only if it terminates the command. */
+static void deliver(struct child *c, int number, uint32_t sender, bool is_of_group)
+{
+    pid_t command = c->state->has_ended || c->ended ? 0 : c->pid;
+    pid_t group = command != 0 ? getpgid(command) : 0;
+    bool is_from_command = command != 0 && sender == (uint32_t)command;
+    bool has_it = is_from_command || (command != 0 && is_of_group && group == getpgrp());
+    if (ends_descendants(c, number)) {
+        c->ending = number;
+        descendants_begin_signal(&c->descendants, is_of_group || is_from_command ? getpgrp() : -1);
+        if (!has_it)
+            descendants_signal(&c->descendants, number, command);
+    } else if (command != 0 && !has_it) {
+        /* A command that has made a group for itself, as timeout(1) does, would lead the job's. */
+        (void)kill(is_of_group && group == command ? -command : command, number);
+    }
+}
+
+static void on_merge_end(uv_timer_t *timer)
+{
+    struct child *c = timer->data;
+    forward_read_signals(c);
+    for (int number = 1; number <= SIGTERM; number++) {
+        struct held_signal held = c->held[number];
+        c->held[number].is_held = false;
+        if (held.is_held && !c->over)
+            deliver(c, number, held.sender, false);
+    }
+}
+
+/* Handle a signal to this process alone, or one to the guard. */
+static void hold(struct child *c, int number, uint32_t sender, bool is_from_guard)
+{
+    struct held_signal *held = &c->held[number];
+    if (held->is_held && held->sender == sender && (is_from_guard || held->is_from_guard)) {
+        held->is_from_guard = true; /* The sender has signaled every process of the program. */
+        return;
+    }
+    if (held->is_held)
+        deliver(c, number, held->sender, false);
+    *held = (struct held_signal){true, is_from_guard, sender};
+    if (!uv_is_active((uv_handle_t *)&c->merge))
+        (void)uv_timer_start(&c->merge, on_merge_end, MERGE_MS, 0); /* Cannot fail. */
+}
+
+/* Return whether a signal terminates a process by default.  SIGPIPE is ignored in this program. */
+static bool is_fatal(int number)
+{
+    return number != SIGCONT && number != SIGTTIN && number != SIGTTOU && number != SIGURG &&
+           number != SIGWINCH && number != SIGPIPE;
+}
+
+static void on_signal(struct child *c, struct signal_note s, bool is_of_group, bool is_from_guard)
+{
+    bool is_ignored = sigismember(&c->ignored, s.number);
+    if (s.number == SIGCONT)
+        c->callbacks.on_continue(c->callbacks.arg);
+    if (s.number == SIGTSTP || s.number == SIGCONT)
+        c->suspend_ms = s.number == SIGTSTP ? uv_now(c->loop) : 0;
+    if (s.number == SIGCHLD || s.sender == (uint32_t)getpid() ||
+        (c->guard != 0 && s.sender == (uint32_t)c->guard))
+        return;
+    if (s.number == SIGTSTP && (c->pid == 0 || c->ended)) {
+        if (!c->in_grace && !is_ignored)
+            (void)raise(SIGSTOP);
+    } else if (c->pid == 0 || c->over) {
+        if (is_fatal(s.number) && !is_ignored)
+            c->callbacks.on_signal(c->callbacks.arg, s);
+    } else if (is_termination(s.number) && !is_of_group) {
+        hold(c, s.number, s.sender, is_from_guard);
+    } else {
+        deliver(c, s.number, s.sender, is_of_group);
+    }
+}
+
+void forward_from_guard(struct child *c, struct signal_note note)
+{
+    if (note.sender != 1) /* Process 1 signals all processes of a unit or a host. */
+        on_signal(c, note, false, true);
+}
+
+static void close_witness(struct child *c)
+{
+    (void)uv_poll_stop(&c->polls[CHILD_WITNESS]); /* Cannot fail. */
+    c->has_witness = false;
+}
+
+/* Read the witness's notes up to its reply to a new request.  Without one, a signal is forwarded. */
+static void ask_witness(struct child *c, struct batch *b)
+{
+    struct pollfd p = {.fd = c->fds[CHILD_WITNESS], .events = POLLIN};
+    struct signal_note note = {.sender = ++c->n_queries};
+    (void)send(p.fd, &note, sizeof note, MSG_DONTWAIT | MSG_NOSIGNAL);
+    for (unsigned n_polls = 0; n_polls < WITNESS_POLLS;) {
+        ssize_t n = recv(p.fd, &note, sizeof note, MSG_DONTWAIT);
+        if (n < 0 && errno == EAGAIN) {
+            child_continue_helpers(c);
+            n_polls += poll(&p, 1, WITNESS_POLL_MS) <= 0;
+        } else if (n <= 0) {
+            close_witness(c);
+            return;
+        } else if (note.number == 0 && note.sender == c->n_queries) {
+            return;
+        } else if (note.number != 0 && note.sender != (uint32_t)getpid()) {
+            (void)sigaddset(&b->of_group, note.number);
+            struct held_signal *held = is_termination(note.number) ? &c->held[note.number] : NULL;
+            if (held == NULL || !held->is_held || held->is_from_guard ||
+                held->sender != note.sender)
+                continue;
+            held->is_held = false;
+            deliver(c, note.number, note.sender, true);
+        }
+    }
+}
+
+/* Return: true if there was a signal that may be one to the group. */
+static bool read_own(const struct child *c, struct batch *b)
+{
+    bool is_found = false;
+    while (b->n_own < BATCH_MAX &&
+           read(c->fds[CHILD_SIGNALS], &b->own[b->n_own], sizeof b->own[0]) > 0)
+        is_found |= b->own[b->n_own++].ssi_signo != SIGCHLD;
+    return is_found;
+}
+
+void forward_read_signals(struct child *c)
+{
+    struct batch b = {0};
+    char byte;
+    bool asks = read_own(c, &b);
+    asks = c->has_witness &&
+           (asks || recv(c->fds[CHILD_WITNESS], &byte, 1, MSG_DONTWAIT | MSG_PEEK) >= 0);
+    while (asks && c->has_witness) {
+        ask_witness(c, &b);
+        /* This call changes nothing, because the guard leads a session.  It needs a lock that the kernel
+         * holds until it has signaled the whole group. */
+        if (c->guard != 0)
+            (void)setpgid(c->guard, c->guard);
+        asks = read_own(c, &b);
+    }
+    for (unsigned i = 0; i < b.n_own; i++) {
+        struct signal_note s = {(int)b.own[i].ssi_signo, b.own[i].ssi_pid};
+        on_signal(c, s, sigismember(&b.of_group, s.number), false);
+    }
+}

@@ -1,0 +1,196 @@
+#include "tools/cli/run/guard.h"
+
+#include "tools/cli/run/run.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <sys/timerfd.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* The head start of `run` at the deadline.  It is below the clock allowance of the default TTL. */
+#define LOSS_DELAY_NS (20 * NS_PER_MS)
+#define RESIDENT_NS   (20 * NS_PER_MS) /* A shorter job does not pay for locking memory. */
+#define TICK_NS       (50 * NS_PER_MS)
+#define SCAN_NS       NS_PER_S /* The interval between scans for processes that have survived. */
+
+struct guard {
+    const struct guard_config *config;
+    struct job_state *state;
+    struct descendants descendants;
+    pid_t run;
+    pid_t command;     /* 0 once it has been reaped. */
+    bool is_orphaned;  /* `run` has died. */
+    bool is_in_charge; /* The guard has signaled the loss, so `run` stays stopped. */
+    uint64_t now_ns;
+    uint64_t resident_ns;                /* When to lock memory; 0 afterwards. */
+    uint64_t kill_scan_ns, keep_scan_ns; /* When the next scans may start. */
+    uint64_t wake_ns;
+};
+
+static void notify(const struct guard *g, struct signal_note note)
+{
+    /* If the socket is full, `run` has enough to read. */
+    (void)send(g->config->link_fd, &note, sizeof note, MSG_DONTWAIT | MSG_NOSIGNAL);
+}
+
+/* Return whether a time has come, and otherwise wake up then.  0 never comes. */
+static bool is_due(struct guard *g, uint64_t at_ns)
+{
+    if (at_ns > g->now_ns && at_ns < g->wake_ns)
+        g->wake_ns = at_ns;
+    return at_ns != 0 && at_ns <= g->now_ns;
+}
+
+static void on_command_changed(struct guard *g, int status)
+{
+    struct job_state *s = g->state;
+    s->stop_signal = WIFSTOPPED(status) ? WSTOPSIG(status) : 0;
+    s->n_stops += WIFSTOPPED(status);
+    if (WIFSTOPPED(status) || WIFCONTINUED(status))
+        return;
+    s->status = status;
+    s->has_ended = true;
+    g->command = 0;
+}
+
+static void reap(struct guard *g)
+{
+    bool is_news = false;
+    int status;
+    pid_t pid;
+    while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED | WCONTINUED)) > 0) {
+        g->state->fatal_signals |= child_fatal_signal_bit(status);
+        if (pid == g->command)
+            on_command_changed(g, status);
+        is_news = true;
+    }
+    g->state->is_empty = pid < 0;
+    if (is_news)
+        notify(g, (struct signal_note){0});
+}
+
+/* A signal to the guard, as from `kill $PPID`, is meant for `run`. */
+static void pass_signals(const struct guard *g, int signal_fd)
+{
+    struct signalfd_siginfo info;
+    while (read(signal_fd, &info, sizeof info) == (ssize_t)sizeof info) {
+        if (info.ssi_signo != SIGCHLD && info.ssi_pid != (uint32_t)g->run)
+            notify(g, (struct signal_note){(int)info.ssi_signo, info.ssi_pid});
+    }
+}
+
+/* Continue `run` if only the command has been continued or killed.  The signal is repeated, because it
+ * may arrive before `run` has stopped. */
+static void continue_run(struct guard *g)
+{
+    if (!g->state->is_following || g->state->stop_signal != 0 || g->is_in_charge || g->is_orphaned)
+        return;
+    (void)kill(g->run, SIGCONT);
+    (void)is_due(g, g->now_ns + TICK_NS);
+}
+
+static void end_job(struct guard *g)
+{
+    struct job_state *s = g->state;
+    uint64_t signal_ns = s->signal_boot_ns;
+    if (g->is_orphaned || is_due(g, s->kill_boot_ns)) {
+        s->command_only = false;
+        g->is_in_charge |= !atomic_exchange(&s->is_lost, true);
+        descendants_kill_children(&g->descendants);
+        if (g->kill_scan_ns <= g->now_ns) {
+            descendants_stop(&g->descendants, SIGKILL, g->command, false);
+            g->kill_scan_ns = g->now_ns + SCAN_NS;
+        }
+        (void)is_due(g, g->kill_scan_ns);
+    } else if (signal_ns != 0 && is_due(g, signal_ns + LOSS_DELAY_NS) &&
+               !atomic_exchange(&s->is_lost, true)) {
+        g->is_in_charge = true;
+        s->command_only = s->command_only && s->kill_boot_ns == 0;
+        notify(g, (struct signal_note){0});
+        descendants_stop(&g->descendants, g->config->loss_signal, g->command, false);
+    }
+}
+
+/* A process that cannot be stopped, such as one under sudo(8), needs the locks until it exits. */
+static void keep_locks(struct guard *g)
+{
+    struct job_state *s = g->state;
+    if (g->config->keep_locks == NULL)
+        return;
+    if (!s->is_keeping && (g->is_orphaned || is_due(g, s->late_boot_ns))) {
+        if (g->keep_scan_ns <= g->now_ns) {
+            s->is_keeping = descendants_have_foreign(&g->descendants);
+            g->keep_scan_ns = g->now_ns + SCAN_NS;
+        }
+        (void)is_due(g, g->keep_scan_ns);
+    }
+    if (s->is_keeping) {
+        g->config->keep_locks(g->config->keep_arg);
+        (void)is_due(g, g->now_ns + TICK_NS);
+    }
+}
+
+static void wait_for_event(struct guard *g, int signal_fd, int timer_fd)
+{
+    char byte;
+    struct pollfd fds[] = {{.fd = g->is_orphaned ? -1 : g->config->link_fd, .events = POLLIN},
+                           {.fd = signal_fd, .events = POLLIN},
+                           {.fd = timer_fd, .events = POLLIN}};
+    struct itimerspec at = {
+        .it_value = {(time_t)(g->wake_ns / NS_PER_S), (long)(g->wake_ns % NS_PER_S)}};
+    bool has_events =
+        timerfd_settime(timer_fd, TFD_TIMER_ABSTIME, &at, NULL) == 0 && signal_fd >= 0;
+    (void)poll(fds, 3, has_events ? -1 : (int)(TICK_NS / NS_PER_MS));
+    if (fds[0].revents != 0) /* A byte announces new deadlines. */
+        g->is_orphaned = recv(fds[0].fd, &byte, 1, MSG_DONTWAIT) <= 0;
+}
+
+static pid_t start_command(const struct guard_config *config)
+{
+    pid_t guard = getpid();
+    if (prctl(PR_SET_CHILD_SUBREAPER, 1) < 0)
+        return -errno;
+    pid_t pid = fork();
+    if (pid != 0)
+        return pid < 0 ? -errno : pid;
+    (void)close(config->link_fd);
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == guard)
+        config->become_command(config->arg);
+    _exit(EXIT_OS);
+}
+
+void guard_run(const struct guard_config *config)
+{
+    struct guard g = {.config = config, .state = config->state, .run = getppid()};
+    g.state->command = g.command = start_command(config);
+    (void)setsid(); /* Fails only for the leader of a group. */
+    notify(&g, (struct signal_note){0});
+    int signal_fd = helper_begin("run-guard", config->link_fd);
+    int timer_fd = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC);
+    descendants_init_guard(&g.descendants);
+    g.resident_ns = clock_boot_ns(clock_system()) + RESIDENT_NS;
+    for (;;) {
+        pass_signals(&g, signal_fd);
+        reap(&g);
+        g.now_ns = clock_boot_ns(clock_system());
+        g.wake_ns = g.now_ns + 3600 * NS_PER_S;
+        continue_run(&g);
+        bool is_over = g.state->is_empty || (g.state->has_ended && g.state->command_only);
+        if (is_over && (!g.state->is_following || g.is_in_charge || g.is_orphaned))
+            _exit(0);
+        if (is_due(&g, g.resident_ns)) {
+            g.resident_ns = 0;
+            descendants_open_children(&g.descendants);
+            resident_lock_memory(g.state, sizeof *g.state);
+        }
+        if (!is_over) {
+            end_job(&g);
+            keep_locks(&g);
+        }
+        wait_for_event(&g, signal_fd, timer_fd);
+    }
+}

@@ -1,0 +1,82 @@
+/* The two processes that `holdfast run` adds to its job.
+ *
+ *     run ----+-- witness                 in the job's process group
+ *             `-- guard -- command ...    the guard has a session of its own
+ *
+ * The guard is the parent of the command and the subreaper of its descendants.  No signal to the job's
+ * group or from its terminal reaches it.  It ends the job if `run` dies or misses the locks' deadline,
+ * and `run` ends the job if the guard dies.  A parent in another session also leaves it unchanged
+ * whether the job's group is orphaned, on which Ctrl-Z and hang-ups depend.
+ *
+ * A signal does not show whether it was sent to a process or to its group.  The witness reports every
+ * signal that it receives, so that `run` forwards only those that the command has not received too.
+ *
+ * Neither process may wait for `run`, which can be stopped, so the guard's state is in shared memory. */
+#ifndef HOLDFAST_TOOLS_CLI_RUN_GUARD_H
+#define HOLDFAST_TOOLS_CLI_RUN_GUARD_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+/* The local times that apply unless the locks are renewed; 0 for never. */
+struct job_deadlines {
+    uint64_t late_boot_ns;   /* A renewal is overdue. */
+    uint64_t signal_boot_ns; /* The locks are lost. */
+    uint64_t kill_boot_ns;   /* The grace period ends. */
+};
+
+struct job_state {
+    /* Written by `run`. */
+    _Atomic uint64_t late_boot_ns, signal_boot_ns, kill_boot_ns;
+    atomic_bool command_only; /* The job ends with the command. */
+    atomic_bool is_following; /* `run` has stopped, or is about to, because the command has. */
+
+    /* Written by the guard. */
+    atomic_int command;     /* Its process ID, or the negative errno of fork(). */
+    atomic_int stop_signal; /* The signal that has stopped the command; 0 while it runs. */
+    atomic_uint n_stops;
+    atomic_int status; /* The command's wait status, once `has_ended` is set. */
+    atomic_bool has_ended;
+    atomic_bool is_empty;   /* All descendants have exited. */
+    atomic_bool is_keeping; /* The guard renews the locks. */
+
+    /* Written by both. */
+    atomic_bool is_lost; /* The process that sets this sends the signal for lost locks. */
+    _Atomic uint64_t
+        fatal_signals; /* Bit N - 1: a process has been reaped with the code 128 + N. */
+};
+
+/* A message from the guard or the witness, on a SOCK_SEQPACKET socket. */
+struct signal_note {
+    int number; /* A signal that the process has received; 0 for a new state, or a reply. */
+    uint32_t sender;
+};
+
+struct guard_config {
+    struct job_state *state;
+    int link_fd; /* The socket to `run`, whose death closes it. */
+    int loss_signal;
+    void (*become_command)(void *arg); /* Runs in the command's process, and does not return. */
+    void *arg;
+    /* Called repeatedly to renew the locks in place of `run`, while the job has a process that its user
+     * may not signal.  Must not block.  May be NULL. */
+    void (*keep_locks)(void *keep_arg);
+    void *keep_arg;
+};
+
+/* Run the guard or the witness in a new child process that blocks all signals. */
+_Noreturn void guard_run(const struct guard_config *config);
+_Noreturn void witness_run(int link_fd);
+
+/* ---- helper.c: what both have in common ---- */
+
+/* Record the command line's memory, for helper_begin().  Call this before `argv` is permuted. */
+void helper_set_command_line(int argc, char **argv);
+
+/* Rename the process, so that `pkill holdfast` means `run` alone, and close all descriptors above 2
+ * except `link_fd`.  Return: a non-blocking signalfd for all signals, or -1. */
+int helper_begin(const char *name, int link_fd);
+
+#endif
