@@ -299,7 +299,7 @@ static void on_signal(void *arg, int number)
         return;
     }
     LOG_INFO("unmounting", "signal=%d", number);
-    host_shutdown_begin(&d->shutdown, &d->fs, on_jobs_ended, d);
+    host_shutdown_begin(&d->shutdown, &d->fs, d->proxy, on_jobs_ended, d);
 }
 
 static void on_unmounted(void *arg)
@@ -313,7 +313,7 @@ static void on_unmounted(void *arg)
         return;
     }
     LOG_INFO("unmounted", "%s", "");
-    host_shutdown_begin(&d->shutdown, &d->fs, on_jobs_ended, d);
+    host_shutdown_begin(&d->shutdown, &d->fs, d->proxy, on_jobs_ended, d);
 }
 
 /* Before handling an event, block while the supervisor process is stopped by a signal such as

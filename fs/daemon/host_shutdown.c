@@ -1,11 +1,13 @@
 #include "fs/daemon/host_shutdown.h"
 
 #include "fs/loss/job_signal.h"
+#include "fs/sys/signaled.h"
 #include "fs/sys/system_state.h"
 #include "raftstore/base/log.h"
 
 #include <poll.h>
 #include <signal.h>
+#include <stdlib.h>
 
 #define POLL_MS 50u
 /* The time for a job to exit after SIGTERM, and after SIGKILL.  The sum is below TimeoutStopSec= of
@@ -54,14 +56,43 @@ static bool signal_all(struct fs *fs, bool kills)
     return is_held;
 }
 
+static void kill_children(struct fs *fs, uint32_t pid, uint32_t uid)
+{
+    struct id_list children = {0};
+    process_list_children(pid, SIZE_MAX, &children);
+    for (size_t i = 0; i < children.n; i++)
+        signal_queue_send(&fs->signals, process_seen_now(children.ids[i]), uid, SIGKILL);
+    free(children.ids);
+}
+
+/* `holdfast run` forwards SIGTERM, and must survive to release its locks and record the result.  Its
+ * child is the parent of the command and of the job's orphans, so repeated calls kill the whole job. */
+static void signal_run(void *arg, uint32_t pid, uint32_t uid)
+{
+    struct host_shutdown *s = arg;
+    struct process_id run = process_seen_now(pid);
+    struct id_list children = {0};
+    if (pid != 0 && !signaled_has(process_of_thread(s->fs->processes, pid))) {
+        LOG_WARN("the host is shutting down: ending a client of the mount's socket", "pid=%u", pid);
+        signaled_add(process_of_thread(s->fs->processes, pid));
+        signal_queue_send(&s->fs->signals, run, uid, SIGTERM);
+    }
+    if (pid != 0 && uv_now(s->fs->loop) >= s->kill_ms)
+        process_list_children(pid, SIZE_MAX, &children);
+    for (size_t i = 0; i < children.n; i++)
+        kill_children(s->fs, children.ids[i], uid);
+    free(children.ids);
+}
+
 static void on_timer(uv_timer_t *timer)
 {
     struct host_shutdown *s = timer->data;
     uint64_t now_ms = uv_now(timer->loop);
     s->has_survivors = !s->fs->closed && signal_all(s->fs, now_ms >= s->kill_ms);
-    if (s->has_survivors && now_ms < s->kill_ms + KILL_MS)
+    bool has_runs = !s->fs->closed && proxy_each_session(s->proxy, signal_run, s);
+    if ((s->has_survivors || has_runs) && now_ms < s->kill_ms + KILL_MS)
         return;
-    if (s->has_survivors)
+    if (s->has_survivors || has_runs)
         LOG_WARN(
             "cannot end every job that holds a lock: a process is blocked, hidden, or belongs to "
             "another user; leaving its locks to expire",
@@ -90,13 +121,19 @@ static void on_query(uv_work_t *work, int status)
     (void)uv_timer_start(&s->timer, on_timer, 0, POLL_MS);
 }
 
-void host_shutdown_begin(struct host_shutdown *s, struct fs *fs, void (*done)(void *arg), void *arg)
+void host_shutdown_begin(struct host_shutdown *s,
+                         struct fs *fs,
+                         const struct proxy *proxy,
+                         void (*done)(void *arg),
+                         void *arg)
 {
     if (s->fs != NULL)
         return;
-    *s = (struct host_shutdown){.fs = fs, .done = done, .arg = arg};
+    *s = (struct host_shutdown){.fs = fs, .proxy = proxy, .done = done, .arg = arg};
     s->query.data = s->timer.data = s;
-    if ((fs->lock_files == NULL && fs->leases.n_live == 0) || !system_has_systemd() ||
+    bool has_jobs =
+        fs->lock_files != NULL || fs->leases.n_live > 0 || proxy_each_session(proxy, NULL, NULL);
+    if (!has_jobs || !system_has_systemd() ||
         uv_queue_work(fs->loop, &s->query, run_query, on_query) < 0)
         done(arg);
 }

@@ -6,11 +6,12 @@
 #ifndef HOLDFAST_FS_DAEMON_HOST_SHUTDOWN_H
 #define HOLDFAST_FS_DAEMON_HOST_SHUTDOWN_H
 
-#include "fs/core/fs.h"
+#include "fs/proxy/proxy.h"
 
 /* All zeros is the state before host_shutdown_begin(). */
 struct host_shutdown {
     struct fs *fs;
+    const struct proxy *proxy; /* Its clients include the jobs of `holdfast run`.  May be NULL. */
     uv_work_t query;
     bool is_stopping; /* The result of `query`. */
     uv_timer_t timer;
@@ -23,6 +24,7 @@ struct host_shutdown {
 /* Call `done` when the mount may stop, possibly before returning.  Further calls have no effect. */
 void host_shutdown_begin(struct host_shutdown *s,
                          struct fs *fs,
+                         const struct proxy *proxy,
                          void (*done)(void *arg),
                          void *arg);
 

@@ -202,6 +202,20 @@ uint64_t proxy_shortest_ttl_ms(const struct proxy *r)
     return shortest;
 }
 
+bool proxy_each_session(const struct proxy *r,
+                        void (*visit)(void *arg, uint32_t pid, uint32_t uid),
+                        void *arg)
+{
+    const struct proxy_connection *l;
+    if (r == NULL)
+        return false;
+    LIST_FOREACH(l, &r->links, entry) {
+        if (l->session_ttl_ms != 0 && visit != NULL)
+            visit(arg, l->user.pid, l->user.uid);
+    }
+    return r->n_sessions > 0;
+}
+
 void proxy_set_tls(struct proxy *r, struct tls_context *tls)
 {
     if (r != NULL)

@@ -56,6 +56,12 @@ unsigned proxy_flush(struct proxy *r);
 /* Return: the shortest session TTL among the connected clients; 0 if none has a session. */
 uint64_t proxy_shortest_ttl_ms(const struct proxy *r);
 
+/* Call `visit` for the process of each client that has a session, such as `holdfast run`.
+ * Return: true if there is such a client.  NULL has none. */
+bool proxy_each_session(const struct proxy *r,
+                        void (*visit)(void *arg, uint32_t pid, uint32_t uid),
+                        void *arg);
+
 /* Use these certificates for new connections to nodes.  Does nothing if `r` is NULL. */
 void proxy_set_tls(struct proxy *r, struct tls_context *tls);
 
