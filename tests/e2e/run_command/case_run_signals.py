@@ -1,0 +1,275 @@
+#!/usr/bin/python3
+"""No signal, key or memory limit lets a job of holdfast run work without its lock, or reveals run to the job.
+
+The rows are JOBS, and the columns are events.  Both oracles are outside the product: the job's timestamps must precede
+those of the next holder, and the job must behave as it does without `holdfast run`."""
+# seconds: 45
+# sanitized: no
+import ast
+import contextlib
+import fcntl
+import os
+import re
+import resource
+import shlex
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import termios
+import threading
+import time
+from pathlib import Path
+
+from case_run import realtime
+from cluster import Skip, check, run_case, wait_for
+from run_command.terminal_job import HELPERS, Job, failures, read, send
+from seed import rng
+
+NOBODY = 65534
+FINISH = signal.SIGRTMAX
+CATCHABLE = sorted(set(range(1, 32)) - {signal.SIGKILL, signal.SIGSTOP}) + [signal.SIGRTMIN]
+STOPS = (signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU)
+TERMINATIONS = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM)
+KEYS = {"Ctrl-C": (b"\x03", signal.SIGINT), "Ctrl-\\": (b"\x1c", signal.SIGQUIT), "Ctrl-Z": (b"\x1a", signal.SIGTSTP)}
+TTL_S, GRACE_S = 2, 0.5
+
+# Arguments: DIRECTORY MODE.  "works" writes timestamps and survives all that it can.  "handles" logs its signals.
+WORKER = f"""
+import _signal as s, os, sys, time
+os.chdir(sys.argv[1])
+log, stamp = (os.open(name, os.O_WRONLY | os.O_CREAT, 0o644) for name in ("log", "stamp"))
+mode = sys.argv[2]
+caught = {{int(n) for n in {list(map(int, CATCHABLE))}}} - {{s.SIGCHLD, s.SIGCONT, s.SIGTSTP, s.SIGTTIN, s.SIGTTOU}}
+caught = {{{int(FINISH)}}} | (set() if mode == "dies" else caught | ({{s.SIGTSTP}} if mode == "works" else set()))
+s.signal(s.SIGINT, s.SIG_DFL)
+s.pthread_sigmask(s.SIG_BLOCK, caught)
+os.write(log, b"%d\\n" % os.getpid())
+while mode == "works":
+    os.pwrite(stamp, b"%20d" % time.monotonic_ns(), 0)
+    time.sleep(0.02)
+while (number := s.sigwaitinfo(caught).si_signo) != {int(FINISH)}:
+    os.write(log, b"%d\\n" % number)
+sys.exit(7)
+"""
+
+JOBS = {
+    "plain": "{worker}",
+    "script": "bash -c '{worker}; touch {directory}/next'",
+    "timeout": "bash -c 'timeout 600 {worker}; touch {directory}/next'",
+    "setsid": "bash -c 'setsid --wait {worker}; touch {directory}/next'",
+    "su": "su -s /bin/sh nobody -c 'exec {worker}'",
+    "sudo": "sudo {worker}",
+    "pipeline": "bash -c '{worker} | cat'",
+    "trap": "bash -c 'trap \"echo >>{directory}/trap\" HUP INT QUIT TERM USR1; {worker}; touch {directory}/next'",
+    "nested": "{run} {lock}.inner -- {worker}",
+}
+
+
+class Site:
+    """Set up before the cells' processes are forked."""
+
+    @classmethod
+    def create(cls, t):
+        cls.directory = Path(t.directory)
+        cls.program = shutil.copy(t.program("holdfast"), t.directory)
+        cls.directory.chmod(0o755)
+        cluster = t.cluster(1)
+        cluster.start()
+        cls.a, cls.b = (cluster.mount(name, options="session_ttl=10m,timeout=60s") for name in "ab")
+        (cls.directory / "worker.py").write_text(WORKER)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=755", "sudoers", "/etc/sudoers.d"], check=True)
+        Path("/etc/sudoers.d/nobody").write_text("Defaults !fqdn\nnobody ALL=(ALL) NOPASSWD: ALL\n")
+
+
+class Cell(Job):
+    """One job of JOBS, under `holdfast run` with these options, or bare if they are None."""
+
+    def __init__(self, row, mode, options, **more):
+        self.directory = Path(tempfile.mkdtemp(dir=Site.directory))
+        self.directory.chmod(0o777)
+        run, lock = f"{Site.program} run --timeout 60s {options or '--ttl 10m'}", Site.a.path(self.directory.name)
+        line = JOBS[row].format(worker=f"{sys.executable} -IS {Site.directory}/worker.py {self.directory} {mode}",
+                                directory=self.directory, run=run, lock=lock)
+        super().__init__(shlex.split(line if options is None else f"{run} {lock} -- {line}"),
+                         user=NOBODY if row == "sudo" else 0, **more)
+        self.worker = wait_for(lambda: self.log() or self.poll() is not None and [None])[0]
+
+    def log(self):
+        return [int(word) for word in read(self.directory / "log").split()]
+
+    def cause(self, target, event):
+        if target == "terminal":
+            self.hang_up() if event == "hang-up" else self.type(KEYS[event][0])
+        else:
+            send({"run": self.pid, "group": -self.pid}.get(target) or self.helper(target), event)
+
+
+def fill_memory(cgroup):
+    grow = f"open('{cgroup}/cgroup.procs', 'w').write('0'); data = [bytes([i]) * 2**20 for i in range(128)]"
+    subprocess.Popen([sys.executable, "-IS", "-c", grow])
+    wait_for(lambda: "under_oom 1" in read(cgroup / "memory.oom_control"))
+
+
+def job_never_works_beside_the_next_holder(row, target, event, cgroup=None):
+    cell = Cell(row, "works", f"--ttl {TTL_S}s --grace {int(GRACE_S * 1000)}ms", cgroup=cgroup)
+    granted_ns = []
+
+    def take():
+        with open(Site.b.path(cell.directory.name), "a") as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            granted_ns.append(time.monotonic_ns())
+
+    try:
+        # On an overloaded machine, a run with this short TTL can lose its lock before the event.
+        if cell.worker is None:
+            return None if cell.status == 79 else f"the job did not start: {cell.status}"
+        with contextlib.suppress(FileNotFoundError):
+            realtime(*(pid for pid, status in cell.processes().items() if status["Name"] == "run-guard"))
+        helpers = {status["Name"]: pid for pid, status in reversed(cell.processes().items())}
+        taker = threading.Thread(target=take, daemon=True)
+        taker.start()
+        if cgroup:
+            fill_memory(cgroup)
+        elif target not in HELPERS:
+            cell.cause(target, event)
+        elif target in helpers:
+            send(helpers[target], event)
+        taker.join(2 * (TTL_S + GRACE_S))
+        time.sleep(0.2)  # A surviving worker writes several timestamps.
+    finally:
+        cell.kill(spare=("run-guard",))
+    wait_for(lambda: granted_ns)
+    late_ns = int(read(cell.directory / "stamp") or 0) - granted_ns[0]
+    return f"the job worked {late_ns / 1e6:.0f} ms after the next grant" if late_ns > 0 else None
+
+
+def observe(row, mode, target, event, options):
+    """Return what a user can see of a job after an event."""
+    cell = Cell(row, mode, options, leads_session=event == "hang-up")
+    seen = {}
+    try:
+        check(cell.worker is not None, f"the job did not start: {cell.status}")
+        cell.settle()
+        cell.cause(target, event)
+        cell.settle()
+        if event == "Ctrl-Z":
+            seen["suspended"] = cell.poll(), read(f"/proc/{cell.worker}/stat").rpartition(")")[2].split()[0]
+            os.tcsetpgrp(cell.terminal, cell.pid)
+            os.killpg(cell.pid, signal.SIGCONT)
+            cell.settle()
+        send(cell.worker, FINISH)
+        wait_for(lambda: not cell.processes() and cell.poll() is not None)
+    finally:
+        cell.kill()
+    if event != "hang-up":
+        seen["terminal"] = termios.tcgetattr(cell.terminal)
+    return dict(seen, signals=sorted(cell.log()[1:]), status=cell.status, traps=len(read(cell.directory / "trap")),
+                next_step=(cell.directory / "next").exists())
+
+
+def in_child(function, *arguments):
+    """Call a function that needs a session of its own."""
+    reader, writer = os.pipe()
+    if os.fork() == 0:
+        try:
+            os.write(writer, repr(function(*arguments)).encode())
+        except Exception as error:
+            os.write(writer, repr({"error": repr(error)}).encode())
+        os._exit(0)
+    os.close(writer)
+    with open(reader) as file:
+        return ast.literal_eval(file.read())
+
+
+def job_behaves_as_without_run(row, mode, target, event):
+    bare, wrapped = (in_child(observe, row, mode, target, event, options) for options in (None, "--ttl 10m"))
+    if "error" in bare:
+        return bare["error"]
+    number = KEYS[event][1] if event in KEYS else signal.SIGHUP if event == "hang-up" else event
+    command_died = bare["status"] == -number
+    if bare["status"] < 0 and number not in (signal.SIGINT, signal.SIGQUIT):
+        bare["status"] = 128 - bare["status"]
+    # holdfast-run(1): descendants also get a termination signal that is sent to run alone or ends the command.
+    if number in TERMINATIONS and row not in ("plain", "nested") and (command_died or target == "run" or
+                                                                      event == "hang-up"):
+        if row == "su":  # It ignores SIGHUP, and replaces the others with SIGTERM.
+            return None if mode == "dies" or wrapped.get("signals") else f"the step got no signal: {wrapped}"
+        bare["signals"] = [number] if mode == "handles" else []
+    if row in ("timeout", "su", "sudo") and "signals" in wrapped:  # These programs repeat signals themselves.
+        bare["signals"], wrapped["signals"] = set(bare["signals"]), set(wrapped["signals"])
+    differences = {key: (bare.get(key), value) for key, value in wrapped.items() if bare.get(key) != value}
+    return f"without and with run: {differences}" if differences else None
+
+
+def each_signal_arrives_once(row, target):
+    """Repeat signals to catch races between run and its witness.  Real-time signals are queued, and never merge."""
+    cell = Cell(row, "handles", "--ttl 10m")
+    numbers = [signal.SIGRTMIN] * 200 + [n for n in CATCHABLE if n not in (*STOPS, signal.SIGCHLD, signal.SIGCONT)]
+    try:
+        for i, number in enumerate(numbers):
+            cell.cause(target, number)
+            wait_for(lambda: len(cell.log()) > i + 1)
+        cell.settle()
+        return None if cell.log()[1:] == numbers else f"received {cell.log()[1:]}"
+    finally:
+        cell.kill()
+
+
+def exclusion_cells():
+    """Every job gets the signals that cannot be caught, and the jobs share the others."""
+    random, targets = rng("run_signals"), ("run", "group", *HELPERS)
+    return [*((row, target, number) for row in JOBS for target in targets for number in (signal.SIGKILL, signal.SIGSTOP)),
+            *((row, "terminal", key) for row in JOBS for key in ("Ctrl-C", "Ctrl-Z")),
+            *((random.choice(list(JOBS)), target, number) for number in CATCHABLE
+              for target in ("run", "group", random.choice(HELPERS)))]
+
+
+def transparency_cells():
+    events = [*(("terminal", key) for key in (*KEYS, "hang-up")),
+              *((target, number) for target in ("run", "group") for number in (signal.SIGTERM, signal.SIGUSR1))]
+    return [(row, mode, target, event) for row in JOBS for target, event in events for mode in ("handles", "dies")
+            if (event, mode) != ("Ctrl-Z", "dies")]
+
+
+@contextlib.contextmanager
+def memory_cells():
+    """Give each job a control group in which allocations beyond a limit wait, as with `docker --oom-kill-disable`."""
+    own = re.search(r"^\d+:memory:(.*)$", read("/proc/self/cgroup"), re.M)
+    parent = own and Path("/sys/fs/cgroup/memory" + own[1])
+    if not parent or not os.access(parent, os.W_OK):
+        print("the memory limit is not tested: it needs the memory controller of cgroup v1")
+        yield []
+        return
+    groups = {row: Path(tempfile.mkdtemp(prefix="holdfast.", dir=parent)) for row in JOBS}
+    try:
+        for group in groups.values():
+            for key, value in (("limit_in_bytes", "48M"), ("swappiness", "0"), ("oom_control", "1")):
+                (group / f"memory.{key}").write_text(value)
+        yield [(row, "memory", "limit", group) for row, group in groups.items()]
+    finally:
+        for group in groups.values():
+            wait_for(lambda: not read(group / "cgroup.procs"))
+            group.rmdir()
+
+
+def main(t):
+    t.need_root()
+    t.need_fuse()
+    if not shutil.which("sudo"):
+        raise Skip("needs sudo; run tools/deps e2e")
+    if "HOLDFAST_TEST_HIDDEN" not in os.environ:
+        raise Skip("needs its own mount and PID namespaces; use tests/cases")
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    Site.create(t)
+    found = failures(job_behaves_as_without_run, transparency_cells(), 12)
+    found += failures(each_signal_arrives_once, [(row, target) for row in ("plain", "nested")
+                                                 for target in ("run", "group")], 4)
+    with memory_cells() as cells:
+        found += failures(job_never_works_beside_the_next_holder, cells + exclusion_cells(), 36)
+    check(not found, "\n".join(["", *found]))
+
+
+if __name__ == "__main__":
+    run_case(main)
