@@ -120,7 +120,6 @@ class Process:
 
     def kill(self):
         self.expected = True
-        self.signal(signal.SIGCONT)
         self.signal(signal.SIGKILL)
         self.popen.wait(60)
 
