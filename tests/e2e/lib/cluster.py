@@ -7,6 +7,7 @@ daemon that ended by itself, or left a sanitizer's report, makes the case fail.
 import contextlib
 import ctypes
 import errno
+import glob
 import json
 import os
 import random
@@ -91,21 +92,26 @@ def wait_for(what, seconds=60, function=None, pause=0.02):
         time.sleep(pause)
 
 
+def find_report(text, faults):
+    """Return the match of a sanitizer report or a daemon crash in a log.  `faults`: the test causes crashes."""
+    return REPORT.search(text) or (None if faults else FAULT.search(text))
+
+
 class Process:
     """A program in its own process group, with its output in a log file."""
 
-    def __init__(self, test, name, argv, env=None, place=None):
+    def __init__(self, test, name, argv, env=None, place=None, log=None):
         """`place`: where it runs (a network name space: linear/network.py); None: here."""
         argv = place.argv(argv) if place else argv
         self.test = test
         self.name = name
-        self.log = os.path.join(test.directory, name + ".log")
+        self.log = log or os.path.join(test.directory, name + ".log")
         self.expected = False  # Its end is wanted: a test killed or stopped it.
         self.stopped = False  # By stop().
-        with open(self.log, "ab") as log:
-            log.write(("--- " + " ".join(argv) + "\n").encode())
-            log.flush()
-            self.popen = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+        with open(self.log, "ab") as out:
+            out.write(("--- " + (" ".join(argv) if test.logs_commands else "") + "\n").encode())
+            out.flush()
+            self.popen = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=out, stderr=out,
                                           env=dict(os.environ, **(env or {})))
         self.pid = self.popen.pid
         self.began = time.monotonic()
@@ -139,6 +145,12 @@ class Process:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGSTOP)
 
+    def freeze(self):
+        """Stop this process but not its children, and wait until all of its threads have stopped."""
+        self.stopped = True
+        self.signal(signal.SIGSTOP)
+        wait_for(f"{self.name} to stop", 60, lambda: set(thread_states(self.pid)) <= {"T"}, 0.005)
+
     def cont(self):
         """Only what stop() has stopped: a SIGCONT also takes away the SIGSTOP with which
         LeakSanitizer, at a process's end, attaches to it; it would then wait for ever."""
@@ -168,6 +180,23 @@ class Process:
         except subprocess.TimeoutExpired:
             where = self.where()
             raise Failed(f"{self.name} still runs after {seconds} s\n{where}") from None
+
+    def check_exit(self):
+        """Wait for the process to exit.  Fail unless its status is 0 and its log has no report of a fault."""
+        code, text = self.wait(60), self.text()
+        if code != 0 or find_report(text, self.test.faults):
+            raise Failed(f"{self.name} did not exit cleanly: status {code}; the end of its log:\n{text[-6000:]}")
+
+    def shut_down(self):
+        """Send SIGTERM, and check that the process exits cleanly."""
+        self.end()
+        self.check_exit()
+
+    def close(self):
+        """Shut the process down if it still runs, even if it is stopped."""
+        if self.alive():
+            self.cont()
+            self.shut_down()
 
     def where(self):
         """Where it hangs, for a report; ends it."""
@@ -199,7 +228,18 @@ class Process:
         return self.text().rsplit("\n--- ", 1)[-1]
 
 
+def thread_states(pid):
+    """Return the state letter of each thread of a process.  A thread that has exited is left out."""
+    states = []
+    for path in glob.glob(f"/proc/{pid}/task/*/stat"):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError), open(path, errors="replace") as f:
+            states.append(f.read().rsplit(")", 1)[1].split()[0])
+    return states
+
+
 class Node:
+    """One holdfastd.  "Mounts and nodes" in docs/internals/testing.md describes the methods."""
+
     def __init__(self, cluster, number, host, raft_port, client_port, place=None):
         self.place = place
         self.cluster = cluster
@@ -214,7 +254,7 @@ class Node:
         self.process = None
         self.joining = False
 
-    def start(self, env=None, options=()):
+    def argv(self, options=()):
         c = self.cluster
         argv = [c.test.program("holdfastd"), "--id", str(self.id), "--data", self.data]
         for node in c.nodes.values():
@@ -224,9 +264,25 @@ class Node:
             argv += ["--join"]
         if c.certificates:
             argv += ["--tls", c.tls(f"node/{self.id}")]
-        argv += [*c.options, *options]
-        self.process = Process(c.test, f"node{self.id}", argv, env, self.place)
+        return [*argv, *c.options, *options]
+
+    def start(self, env=None, options=()):
+        self.process = Process(self.cluster.test, f"node{self.id}", self.argv(options), env, self.place)
         return self
+
+    def replace_with_stopped(self):
+        """Kill the node, and start a process that becomes the next one after process.cont().
+
+        A process that starts later would close its inherited descriptors, and many kernels let a close wait for a
+        pending write."""
+        self.kill()
+        argv = ["sh", "-c", 'kill -STOP $$; exec "$@"', "sh", *self.argv()]
+        self.process = Process(self.cluster.test, f"node{self.id}", argv, place=self.place)
+        self.process.stopped = True
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED)
+
+    def close(self):
+        self.process.close()
 
     def kill(self):
         self.process.kill()
@@ -256,40 +312,51 @@ class Node:
 
 
 class Mount:
+    """One mount.holdfast.  "Mounts and nodes" in docs/internals/testing.md describes the methods."""
+
     def __init__(self, cluster, name, nodes, options, place=None, env=None):
+        """`nodes`: Node objects, or a source such as "local".  `name`: None for the only mount of a directory."""
         self.cluster = cluster
         self.place = place
         self.env = env
         self.name = name
-        self.dir = os.path.join(cluster.test.directory, "mnt-" + name)
+        self.suffix = "" if name is None else "-" + name
+        self.dir = os.path.join(cluster.test.directory, "mnt" + self.suffix)
         os.makedirs(self.dir, exist_ok=True)
-        self.source = ",".join(n.client_address for n in nodes)
+        self.source = nodes if isinstance(nodes, str) else ",".join(n.client_address for n in nodes)
         self.options = options
         self.start()
 
+    def all_options(self):
+        return self.options
+
+    def argv(self):
+        argv = [self.cluster.test.program("mount.holdfast"), self.source, self.dir, "-f"]
+        options = self.all_options()
+        return [*argv, "-o", options] if options else argv
+
     def spawn(self):
         """Start its daemon; when it is mounted ready() is true."""
-        argv = [self.cluster.test.program("mount.holdfast"), self.source, self.dir, "-f"]
-        if self.options:
-            argv += ["-o", self.options]
-        self.process = Process(self.cluster.test, "mount-" + self.name, argv, self.env,
-                               self.place)
+        self.process = Process(self.cluster.test, "mount" + self.suffix, self.argv(), self.env, self.place)
 
     def start(self):
         self.spawn()
-        wait_for(f"mount {self.name}", 60, self.ready)
+        wait_for(f"the mount at {self.dir}", 60, self.ready)
 
     def ready(self):
         if not self.process.alive():
-            raise Failed(f"mount {self.name} ended: {self.process.last_text()[-600:]}")
+            raise Failed(f"the mount at {self.dir} exited: {self.process.last_text()[-3000:]}")
+        return self.is_serving()
+
+    def is_serving(self):
         try:
             os.statvfs(self.dir)  # Asks the daemon; fails on the mount of a dead one.
         except OSError:
             return False
         return is_mounted(self.dir)
 
-    def path(self, name):
-        return os.path.join(self.dir, name)
+    def path(self, *names):
+        return os.path.join(self.dir, *names)
 
     def acquire(self, name):
         """open(O_EXCL): the descriptor."""
@@ -343,6 +410,22 @@ class Mount:
         code = self.process.wait(60)
         self.process.expected = True
         return code
+
+    def close(self):
+        """Shut the mount down, and remove what a killed one has left at the mount point."""
+        try:
+            self.process.close()
+        finally:
+            if self.process.alive():
+                self.kill()
+            for _ in range(mounts_below(self.dir).count(self.dir)):
+                unmount(self.dir, lazily=True)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.close()
 
 
 def unmount(directory, lazily=False):
@@ -482,6 +565,8 @@ class Cluster:
 
 
 class Test:
+    logs_commands = True  # Each process's part of a log begins with its command line.
+
     def __init__(self, build, directory, arguments):
         self.build = os.path.abspath(build)
         self.directory = directory
@@ -541,7 +626,7 @@ class Test:
         for log in sorted({p.log for p in self.processes}):
             with open(log, errors="replace") as f:
                 text = f.read()
-            found = REPORT.search(text) or (None if self.faults else FAULT.search(text))
+            found = find_report(text, self.faults)
             if found:
                 wrong.append(f"{os.path.basename(log)}: {text[found.start():found.start() + 2500]}")
         return wrong
