@@ -7,7 +7,7 @@ import subprocess
 from cluster import wait_for
 from fs_control import control
 from fs_survives import daemon, mounted
-from mountlib import Daemon, acquire, fails, is_mounted, program, show, take
+from mountlib import acquire, fails, is_mounted, program, show, take
 
 OPTIONS = None
 
@@ -21,15 +21,15 @@ def test_locks_and_open_files_survive_a_takeover():
             fcntl.flock(mine, fcntl.LOCK_EX)
             waiter = subprocess.Popen(["flock", m.path("locked"), "echo", "mine"], stdout=subprocess.PIPE)
             wait_for(lambda: int(show(control(m, "status"))["waiters"]) == 1)
-            for i in range(2):
-                old, log = m.daemon, "%s/next.%d.log" % (m.base, i)
-                m.daemon = Daemon(m.argv(), log)
+            for _ in range(2):
+                old = m.process
+                m.spawn()
                 wait_for(lambda o=old: int(show(control(m, "status"))["pid"]) != o.pid)
                 assert int(show(control(m, "status"))["pid"]) == m.daemon.pid
-                assert old.process.poll() is None  # If it exited, its service manager would restart it.
+                assert old.alive()  # If it exited, its service manager would restart it.
                 with fails("EAGAIN"):
                     fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                old.stop()
+                old.shut_down()
                 assert is_mounted(m.dir)
                 os.fsync(mine.fileno())  # ESTALE, if it was lost.
                 lease.write("renew")

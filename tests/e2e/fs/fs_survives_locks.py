@@ -383,7 +383,7 @@ def test_flock_that_outlives_an_fcntl_lock_is_released_after_a_rename():
 
 def test_interrupted_waiter_does_not_get_a_broken_lock():
     """While a waiter handles a signal, its lock is granted, broken and acquired by another process."""
-    with mounted() as (m, other, node), Client("127.0.0.1", node.client, 60) as third:
+    with mounted() as (m, other, node), Client("127.0.0.1", node.client_port, 60) as third:
         fd, theirs, news = open_lock(m, "a"), open_lock(other, "a"), []
         fcntl.flock(theirs, fcntl.LOCK_EX)
         third.open_session(600000)
@@ -420,7 +420,7 @@ def test_released_lock_is_not_reported_lost_after_crashes():
     """After repeated crashes, the daemon retries one request at a time and receives events for the others.  It must not
     report a released lock as lost."""
     with mounted("lost=USR1") as (m, other, node):
-        m.daemon.faults = True
+        m.cluster.test.faults = True
         signals = []
         signal.signal(signal.SIGUSR1, lambda number, frame: signals.append(number))
         try:

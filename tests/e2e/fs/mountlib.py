@@ -16,7 +16,7 @@ import time
 import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import wire  # noqa: E402
+import cluster  # noqa: E402
 from cluster import Missing, wait_for  # noqa: E402
 from ports import free_ports  # noqa: E402
 
@@ -24,9 +24,6 @@ BUILD = os.environ.get("HOLDFAST_BUILD", "")
 SLOW = bool(os.environ.get("HOLDFAST_TEST_SLOW"))
 NOBODY = 65534
 MEMORY = "/dev/shm" if os.path.isdir("/dev/shm") else None
-SANITIZER = re.compile(r"AddressSanitizer|LeakSanitizer|ThreadSanitizer|runtime error:")
-# Another one goes on, but it is a fault.
-FAULT = re.compile(r" pid=\d+ signal=(?!KILL|unknown)\S+ in_a_row=")
 MOUNTED = re.compile(r" source=\S.* dir=")  # The log line of a new mount.
 # Mount options that keep a slow machine from causing an expiry or a timeout.  A test may override each one.
 LONG_LIMITS = {"ttl": "10m", "session_ttl": "10m", "timeout": "60s"}
@@ -104,9 +101,8 @@ def is_blocked(pid):
 
 
 def daemon_pid(m):
-    """Return the ID of the process that serves the mount, or None between two daemons."""
-    with open(f"/proc/{m.daemon.pid}/task/{m.daemon.pid}/children", encoding="utf-8") as f:
-        return next((int(pid) for pid in reversed(f.read().split()) if is_running(pid)), None)
+    """The older scripts' name for m.daemon()."""
+    return m.daemon()
 
 
 def is_running(pid):
@@ -134,150 +130,105 @@ def remove(base):
     shutil.rmtree(base, ignore_errors=True)
 
 
-class Daemon:
-    """A program in the foreground, with its standard error in a file.  `faults`: the test causes some."""
+class Directory(cluster.Test):
+    """The directory of one mount or node.  A mount test has no run_case() that would provide one."""
 
-    def __init__(self, argv, log, env=None):
-        self.log = log
-        self.faults = False
-        with open(log, "ab") as out:
-            self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=out, stderr=out, env=env)
+    logs_commands = False  # Mount tests search whole logs, and must not find an option or a path there.
 
-    @property
-    def pid(self):
-        return self.process.pid
+    def __init__(self, base):
+        super().__init__(BUILD, base, [])
+
+
+class OlderNames:
+    """A cluster.Process under the names that the files in tests/lint/older-scripts use."""
+
+    def __init__(self, process):
+        self.wrapped = process
+        self.process, self.pid, self.log = process.popen, process.pid, process.log
+        self.kill, self.stop = process.kill, process.shut_down
 
     def signal(self, number):
-        self.process.send_signal(number)
-        if number == signal.SIGSTOP:  # Other threads keep running until one of them has received the signal.
-            wait_until(lambda: all(text.rsplit(")", 1)[1].split()[0] == "T"
-                                   for text in read_files("/proc/%d/task/*/stat" % self.pid).values()))
+        if number == signal.SIGSTOP:
+            self.wrapped.freeze()
+        elif number == signal.SIGCONT and self.wrapped.stopped:
+            self.wrapped.cont()
+        else:
+            self.wrapped.signal(number)
 
-    def kill(self):
-        self.process.kill()
-        self.process.wait(60)
-
-    def stop(self):
-        """End it cleanly; its exit status must be 0 (a sanitizer's finding makes it another)."""
-        self.process.terminate()
-        status = self.process.wait(60)
-        self.check(status)
-
-    def check(self, status):
-        with open(self.log, errors="replace", encoding="utf-8") as f:
-            text = f.read()
-        if status != 0 or SANITIZER.search(text) or (FAULT.search(text) and not self.faults):
-            raise AssertionError("exit status %d; its log ends:\n%s" % (status, text[-6000:]))
+    def check(self, _status):
+        self.wrapped.check_exit()
 
 
-class Mount:
-    """A mount in a directory of its own.  `source`: None = local."""
+class OlderMountNames(OlderNames):
+    """The value of Mount.daemon, which older scripts use as an object and other tests call as a method."""
+
+    def __init__(self, mount):
+        super().__init__(mount.process)
+        self.mount = mount
+
+    def __call__(self):
+        return cluster.Mount.daemon(self.mount)
+
+
+def Daemon(argv, log, env=None):
+    """Start a cluster.Process for an older script."""
+    return OlderNames(cluster.Process(Directory(os.path.dirname(log)), "daemon", argv, env, log=log))
+
+
+class Mount(cluster.Mount):
+    """A cluster.Mount in a directory of its own, with long limits.  `source`: None for a local mount."""
 
     limits = LONG_LIMITS
+    daemon = property(OlderMountNames)
 
-    def __init__(self, options="", source=None, base=None, wait=True):
+    def __init__(self, options="", source=None, base=None):
         self.own = []
         if base is None:
             # Thousands of locks last longer than their ttl if a busy disk has to sync each.
             self.own = [tempfile.mkdtemp(prefix="holdfast-fs-", dir=d) for d in (None, MEMORY)]
         self.base, memory = self.own or (base, base)
         os.chmod(self.base, 0o755)
-        self.dir = os.path.join(self.base, "mnt")
         self.data = os.path.join(memory, "data")
-        self.options = options
-        self.source = source
-        self.daemon = None
-        os.makedirs(self.dir, exist_ok=True)
-        self.start(wait)
+        super().__init__(Directory(self.base).cluster(0), None, source or "local", options)
 
-    def argv(self):
+    def all_options(self):
         options = self.options.split(",") if self.options else []
         given = {option.partition("=")[0] for option in options}
         options += ["%s=%s" % item for item in self.limits.items() if item[0] not in given]
-        if self.source is None:
+        if self.source == "local":
             options.append("data=" + self.data)
-        return [program("mount.holdfast"), self.source or "local", self.dir, "-f", "-o", ",".join(options)]
+        return ",".join(options)
 
-    def start(self, wait=True):
-        log = os.path.join(self.base, "mount.log")
-        before = os.path.getsize(log) if os.path.exists(log) else 0
-        self.daemon = Daemon(self.argv(), log)
-        if not wait:
-            return
-
-        def usable():
-            with open(log, "rb") as f:
-                f.seek(before)
-                text = f.read()
-            if self.daemon.process.poll() is not None:
-                raise AssertionError("the daemon ended: " + text.decode(errors="replace"))
-            return MOUNTED.search(text.decode(errors="replace"))
-
-        wait_until(usable)
-
-    def path(self, *names):
-        return os.path.join(self.dir, *names)
+    def is_serving(self):
+        """Read the log, because mount tests expect its startup lines and count the requests that a mount receives."""
+        return MOUNTED.search(self.process.last_text())
 
     def close(self):
         try:
-            if self.daemon.process.poll() is None:
-                self.daemon.stop()
+            super().close()
         finally:
-            if self.daemon.process.poll() is None:
-                self.daemon.kill()
-            while is_mounted(self.dir):
-                if subprocess.run(["umount", "-l", self.dir], check=False).returncode:
-                    break
             for directory in self.own:
                 shutil.rmtree(directory, ignore_errors=True)
 
-    def __enter__(self):
-        return self
 
-    def __exit__(self, *_):
-        self.close()
+class Node(cluster.Node):
+    """A started cluster.Node that is the only member of its cluster."""
 
-
-class Node:
-    """A holdfastd of one member."""
+    daemon = property(lambda self: OlderNames(self.process))
 
     def __init__(self, base, ports=None, options=()):
-        self.base = base
-        self.raft, self.client = ports or free_ports(2)
-        self.address = "127.0.0.1:%d" % self.client
-        self.options = options
+        super().__init__(Directory(base).cluster(0, options=options), 1, "127.0.0.1", *(ports or free_ports(2)))
+        self.cluster.nodes[1] = self
+        self.address = self.client_address
         self.start()
 
-    def replace_with_stopped(self):
-        """Kill the node, and start a process that becomes the next one after SIGCONT.
+    def wait_ready(self, seconds=60):
+        """Also wait until the node is the leader and has reached the feature level of small files."""
+        def leader_status():
+            status = self.status(seconds)
+            return status if status and status["state"] == "leader" and status["level"] >= 2 else None
 
-        A process that starts later would close its inherited descriptors, and many kernels let a close wait for a
-        pending write."""
-        self.daemon.kill()
-        self.start(("sh", "-c", 'kill -STOP $$; exec "$@"', "sh"))
-        os.waitid(os.P_PID, self.daemon.pid, os.WSTOPPED)
-
-    def start(self, wrapper=()):
-        self.daemon = Daemon(
-            [*wrapper, program("holdfastd"), "--id", "1", "--data", os.path.join(self.base, "node"), "--member",
-             "1=127.0.0.1:%d,%s" % (self.raft, self.address), *self.options], os.path.join(self.base, "node.log"))
-
-    def wait_ready(self):
-        """Wait until the node is the leader and has reached the feature level of small files."""
-        def is_ready():
-            try:
-                with wire.Client("127.0.0.1", self.client) as client:
-                    status = client.status()
-            except (OSError, wire.Failure, IndexError):
-                return False
-            return status["state"] == "leader" and status["level"] >= 2
-
-        wait_for("the node to lead at the level of small files", 60, is_ready)
-
-    def close(self):
-        if self.daemon.process.poll() is None:
-            self.daemon.signal(signal.SIGCONT)
-            self.daemon.stop()
+        return wait_for("the node to lead at the level of small files", seconds, leader_status)
 
 
 @contextlib.contextmanager
