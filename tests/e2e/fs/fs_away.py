@@ -8,8 +8,9 @@ import tempfile
 import threading
 import unittest
 
-from cluster import wait_for
-from mountlib import Daemon, Mount, Node, acquire, fails, free_ports, is_mounted, processes_with, program, remove, take
+from cluster import Process, wait_for
+from mountlib import (Directory, Mount, Node, acquire, fails, free_ports, is_mounted, processes_with, program, remove,
+                      take)
 
 # seconds: 11
 OPTIONS = None
@@ -88,15 +89,15 @@ def test_systemd_is_notified_when_the_mount_is_ready():
     with base_with_mount_point() as (base, d), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notices:
         notices.bind(base + "/notify")
         notices.settimeout(60)
-        daemon = Daemon([program("mount.holdfast"), "local", d, "-f", "-o", "timeout=60s,data=%s/data" % base],
-                        base + "/log", dict(os.environ, NOTIFY_SOCKET=base + "/notify"))
+        argv = [program("mount.holdfast"), "local", d, "-f", "-o", "timeout=60s,data=%s/data" % base]
+        daemon = Process(Directory(base), "mount", argv, {"NOTIFY_SOCKET": base + "/notify"})
         try:
             assert notices.recv(100) == b"READY=1" and is_mounted(d)
             daemon.signal(signal.SIGHUP)  # Reload, although there are no files to reread.
-            wait_for(lambda: "reload" in read(base + "/log"))
+            wait_for(lambda: "reload" in daemon.text())
             assert is_mounted(d)
         finally:
-            daemon.stop()
+            daemon.shut_down()
 
 
 def test_missing_certificates_are_not_an_outage():
@@ -170,7 +171,7 @@ def test_existing_mount_is_detected_through_a_symlink():
         os.symlink(link, far)
         done = mount("local", far, "data=%s/data2" % m.base)
         assert done.returncode == 32 and "already" in done.stderr, done
-        m.daemon.kill()
+        m.kill()
         with fails("ENOTCONN", "ECONNABORTED"):
             os.listdir(m.dir)
         done = mount("local", far + "/", "data=" + m.data)

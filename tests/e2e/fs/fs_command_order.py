@@ -4,7 +4,6 @@ import itertools
 import os
 import signal
 import struct
-from pathlib import Path
 
 from cluster import wait_for as wait_until
 from fs_survives import kill
@@ -350,7 +349,7 @@ def break_after_session_timeout(options):
             b.write("state", b"text")
             a.flock("job")
             race.gate.pause_session_results()
-            wait_until(lambda: "lock lost" in Path(race.mounts[0].daemon.log).read_text(encoding="utf-8"))
+            wait_until(lambda: "lock lost" in race.mounts[0].process.text())
             race.gate.pause_queries(a.lock_name("state"))
             call = Call(os.stat, a.path("state"))
             wait_until(lambda: a.lock_name("state") in race.gate.queried)

@@ -38,7 +38,7 @@ class ContainedMount(Mount):
 
     def close(self):
         subprocess.run(["umount", self.dir], check=False)  # unshare(1) passes no signal on.
-        self.daemon.process.wait(60)
+        self.process.wait(60)
         super().close()
 
 

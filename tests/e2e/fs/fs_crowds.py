@@ -10,7 +10,7 @@ from cluster import wait_for
 from fs_control import control
 from fs_splice import by_sendfile, opened
 from fs_survives import kill
-from mountlib import Helper, acquire, daemon_pid
+from mountlib import Helper, acquire
 
 # seconds: 5
 OPTIONS = ""
@@ -24,7 +24,7 @@ def number_in(path, key):
 
 def test_readers_of_a_control_file_share_one_saved_text(m):
     def saved_bytes():
-        return 1024 * number_in(f"/proc/{daemon_pid(m)}/status", "RssShmem")
+        return 1024 * number_in(f"/proc/{m.daemon()}/status", "RssShmem")
 
     n_readers = 500
     with contextlib.ExitStack() as stack:
@@ -48,7 +48,7 @@ def test_shared_text_survives_a_crash_after_its_newest_reader_has_closed(m):
 
 def test_poller_is_woken_once_until_it_polls_again(m):
     def n_writes():
-        return number_in(f"/proc/{daemon_pid(m)}/io", "syscw")
+        return number_in(f"/proc/{m.daemon()}/io", "syscw")
 
     n_pollers, n_ranges = 200, 100
     with opened(m.path("polled"), CREATE) as holder, select.epoll() as poller, contextlib.ExitStack() as stack:

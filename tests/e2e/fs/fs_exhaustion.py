@@ -12,7 +12,7 @@ import tempfile
 
 from cluster import wait_for as wait_until
 from fs_survives import kill
-from mountlib import (BUILD, NOBODY, Helper, Mount, Node, check_kept, daemon_pid, fails, in_child, is_running,
+from mountlib import (BUILD, NOBODY, Helper, Mount, Node, check_kept, fails, in_child, is_running,
                       need_status_of_reaped_processes, read_files, say, show, take)
 
 # seconds: 20
@@ -38,20 +38,16 @@ class FaultyMount(Mount):
 
     @contextlib.contextmanager
     def without_free_descriptors(self):
-        pid = daemon_pid(self)
+        pid = self.daemon()
         used = {int(fd) for fd in os.listdir(f"/proc/{pid}/fd")}
         resource.prlimit(pid, resource.RLIMIT_NOFILE, (min(set(range(LIMIT)) - used), LIMIT))
         yield
         resource.prlimit(pid, resource.RLIMIT_NOFILE, (LIMIT, LIMIT))
 
-    def log(self):
-        with open(self.daemon.log, encoding="utf-8") as f:
-            return f.read()
-
     def pidfds(self):
         """Return the pid behind each pidfd of the daemon; -1 for a process that has been reaped."""
         return [int(text.split("\nPid:")[1].split()[0])
-                for text in read_files(f"/proc/{daemon_pid(self)}/fdinfo/*").values() if "\nPid:" in text]
+                for text in read_files(f"/proc/{self.daemon()}/fdinfo/*").values() if "\nPid:" in text]
 
 
 @contextlib.contextmanager
@@ -111,7 +107,7 @@ def test_one_user_cannot_use_up_the_descriptors():
         os.chmod(m.dir, 0o1777)
         granted = [p for p in (start(m.path(f"greedy{i}"), NOBODY) for i in range(LIMIT // 2)) if p is not None]
         assert LIMIT // 6 < len(granted) <= LIMIT * 2 // 9, len(granted)
-        assert f"uid={NOBODY} " in m.log() and "share" in m.log()
+        assert f"uid={NOBODY} " in m.process.text() and "share" in m.process.text()
 
         def is_refused():
             with fails("ENOSPC"):
@@ -141,7 +137,7 @@ def test_lease_that_cannot_be_kept_is_refused():
             with m.failing(error, what):
                 assert start(path) is None, (error, what)
             assert not os.path.lexists(path)
-        assert "lease refused" in m.log()
+        assert "lease refused" in m.process.text()
         assert start(path) is not None
 
 
@@ -201,7 +197,7 @@ def test_lost_signal_is_retried():
         holder = start(path)
         with m.failing(errno.ENOMEM):
             say(path, "release " + show(path)["token"])
-            wait_until(lambda: "cannot signal" in m.log())
+            wait_until(lambda: "cannot signal" in m.process.text())
             assert is_running(holder.pid)
         assert holder.wait(60) == -signal.SIGTERM
 

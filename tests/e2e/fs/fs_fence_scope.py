@@ -10,7 +10,7 @@ from cluster import wait_for
 from fs_survives import kill
 from fs_survives_locks import Call
 from gate import COMMAND
-from mountlib import daemon_pid, is_blocked
+from mountlib import is_blocked
 from races import EXCL, SHORT_SESSION, attempt, check_all, outcome, racing
 
 # seconds: 20
@@ -57,7 +57,7 @@ def hosts_with_files(race):
 def lose(race, host, name):
     """Break a lock, and wait until its mount knows, without a call on the mount."""
     race.break_lock(host, name)
-    wait_for(lambda: f'lost" path="{host.lock_name(name)}"' in Path(race.mounts[0].daemon.log).read_text("utf-8"))
+    wait_for(lambda: f'lost" path="{host.lock_name(name)}"' in race.mounts[0].process.text())
 
 
 def check_refused(shell, other_host):
@@ -232,7 +232,7 @@ def test_write_reads_nothing_about_other_holders():
         for _ in range(2):
             for _ in range(20):
                 os.pwrite(fd, b"x", 0)
-            counts.append(int(Path(f"/proc/{daemon_pid(race.mounts[0])}/io").read_text("utf-8").split()[5]))
+            counts.append(int(Path(f"/proc/{race.mounts[0].daemon()}/io").read_text("utf-8").split()[5]))
         return counts[1] - counts[0]
 
     with racing("files") as race:
@@ -304,7 +304,7 @@ def test_change_that_a_stopped_daemon_has_not_read_fails_after_a_loss():
         a, b = hosts_with_files(race)
         a.flock("lock")
         fd = a.open("data")
-        pids = [race.mounts[0].daemon.pid, daemon_pid(race.mounts[0])]
+        pids = [race.mounts[0].process.pid, race.mounts[0].daemon()]
         for pid in pids:
             os.kill(pid, signal.SIGSTOP)
         try:

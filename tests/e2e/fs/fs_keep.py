@@ -178,7 +178,7 @@ def test_lease_expires_after_the_mount_is_killed(_):
         take(p)
         began = time.monotonic()
         say(p, "renew 3s")
-        m.daemon.kill()
+        m.kill()
         m.start()
         wait_expired(p, began, 3)
         take(p)

@@ -9,7 +9,7 @@ import subprocess
 
 from cluster import wait_for
 from fs_timeouts import Stopped
-from mountlib import Mount, acquire, daemon_pid, expire_soon, program, show
+from mountlib import Mount, acquire, expire_soon, program, show
 
 # seconds: 20
 OPTIONS = None
@@ -102,7 +102,7 @@ def test_an_expired_session_is_logged():
 
 def test_an_unmount_is_logged():
     with Stopped("autorenew") as s, held(s.mount) as tokens:
-        s.mount.daemon.stop()
+        s.mount.process.shut_down()
         check_logged(s.mount, tokens, reason="unmounted")
 
 
@@ -110,8 +110,8 @@ def test_the_supervisor_logs_the_locks_of_a_failed_mount():
     with Mount("autorenew") as m, held(m) as tokens:
         os.rename(m.data, m.data + ".moved")
         os.mknod(m.data)  # No new daemon can open the store.
-        os.kill(daemon_pid(m), signal.SIGKILL)
-        m.daemon.process.wait(120)
+        os.kill(m.daemon(), signal.SIGKILL)
+        m.process.wait(120)
         check_logged(m, tokens, reason="unmounted")
 
 
@@ -120,7 +120,7 @@ def test_the_holders_own_release_is_not_a_loss():
         with held(s.mount):
             os.unlink(s.mount.path("lease"))
         wait_for(lambda: not os.listdir(s.mount.dir))
-        s.mount.daemon.stop()
+        s.mount.process.shut_down()
         assert losses(s.mount) == []
 
 
@@ -134,7 +134,7 @@ def test_run_reports_a_break():
 
 def test_run_reports_an_unmount():
     with Stopped("") as s, job(s.mount, "--ttl", "4s") as (token, stderr):
-        s.mount.daemon.stop()
+        s.mount.process.shut_down()
         s.stop()  # Without TLS, the job would keep its lock by connecting to the node directly.
         text = stderr.read()
         assert f"token {token}" in text and "unmounted" in text, text

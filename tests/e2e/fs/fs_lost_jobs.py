@@ -12,7 +12,7 @@ from pathlib import Path
 
 from cluster import wait_for
 from fs_survives import kill
-from mountlib import daemon_pid, is_running
+from mountlib import is_running
 from races import SHORT_SESSION, WINDOW_S, check_all, racing
 
 # seconds: 30
@@ -104,7 +104,7 @@ def test_break_signals_exactly_the_job():
 
 
 def test_partition_and_unmount_signal_exactly_the_job():
-    for fault in lambda: race.gate.partition(), lambda: race.mounts[0].daemon.stop():
+    for fault in lambda: race.gate.partition(), lambda: race.mounts[0].process.shut_down():
         with racing(f"lost=TERM,{SHORT_SESSION}", "") as race, contextlib.ExitStack() as stack:
             scripts = {shape: stack.enter_context(Script(race, *SHAPES[shape]))
                        for shape in ("command", "orphan", "shell", "fcntl")}
@@ -118,10 +118,10 @@ def test_supervisor_signals_the_job_when_no_daemon_survives():
         scripts = {shape: stack.enter_context(Script(race, *SHAPES[shape]))
                    for shape in ("command", "orphan", "shell", "lease")}
         end = time.monotonic() + 120
-        while m.daemon.process.poll() is None:
+        while m.process.alive():
             assert time.monotonic() < end, "the supervisor does not give up"
             with contextlib.suppress(OSError):
-                if pid := daemon_pid(m):
+                if pid := m.daemon():
                     os.kill(pid, signal.SIGKILL)
             time.sleep(0.005)
         check_all(lambda shape: scripts[shape].check_job_ended(), zip(scripts))
@@ -132,9 +132,9 @@ def test_signal_for_a_second_lease_does_not_pass_to_the_parent():
         with Script(race, '(set -C; : >"$LOCK"; : >"$LOCK.2"; exec sh idle job)', "job") as script:
             race.break_lock(script.host, "job")
             script.check_job_ended()
-            before = daemon_pid(m)
+            before = m.daemon()
             if restart:
-                os.kill(before if restart == signal.SIGKILL else m.daemon.pid, restart)
+                os.kill(before if restart == signal.SIGKILL else m.process.pid, restart)
                 wait_for(lambda: not is_running(before))
             race.break_lock(script.host, "job.2")
             wait_for(lambda: script.host.lock_name("job.2") in Path(m.base, "mount.log").read_text())
@@ -163,7 +163,7 @@ def test_freeze_stops_and_continues_the_whole_job():
 
 def test_loss_reads_nothing_about_unrelated_threads():
     def count_reads():
-        return int(Path(f"/proc/{daemon_pid(race.mounts[0])}/io").read_text().split("syscr:")[1].split()[0])
+        return int(Path(f"/proc/{race.mounts[0].daemon()}/io").read_text().split("syscr:")[1].split()[0])
 
     threads = "for _ in range(500): threading.Thread(target=time.sleep, args=(600,)).start()\nstart(\"other\")"
     with racing("lost=KILL") as race, Script(race, PYTHON % threads, "other"), \

@@ -2,9 +2,8 @@
 import os
 import re
 import signal
-from pathlib import Path
 
-from mountlib import daemon_pid, is_running, wait_until
+from mountlib import is_running, wait_until
 from races import EXCL, SHORT_TTL_MS, attempt, racing
 
 # seconds: 12
@@ -13,7 +12,7 @@ OPTIONS = None
 
 def count_signals(mount):
     """Read the log, because the kernel merges signals that arrive together."""
-    log = Path(mount.daemon.log).read_text(encoding="utf-8")
+    log = mount.process.text()
     return len(re.findall(rf"pid={os.getpid()} signal={signal.SIGURG:d} result=0", log))
 
 
@@ -25,14 +24,14 @@ def check_signaled_once(options, acquire):
             mount = race.mounts[0]
             a, b = race.hosts()
             fd = acquire(a)
-            pid = daemon_pid(mount)
-            mount.daemon.signal(signal.SIGSTOP)
+            pid = mount.daemon()
+            mount.process.freeze()
             try:
                 os.kill(pid, signal.SIGKILL)
                 wait_until(lambda: not is_running(pid))
                 wait_until(lambda: attempt(b.flock, "job") == "ok")
             finally:
-                mount.daemon.signal(signal.SIGCONT)
+                mount.process.cont()
             wait_until(lambda: attempt(os.fsync, fd) == "ESTALE")
             race.settle()
             wait_until(lambda: signals)

@@ -93,7 +93,7 @@ class HiddenCallers(Mount):
         return ["unshare", "--pid", "--kill-child", *super().argv()]
 
     def close(self):
-        self.daemon.kill()  # unshare(1) forwards no signal.
+        self.kill()  # unshare(1) forwards no signal.
         super().close()
 
 

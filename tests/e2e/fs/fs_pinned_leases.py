@@ -5,7 +5,6 @@ import os
 import struct
 import subprocess
 import time
-from pathlib import Path
 
 from cluster import wait_for
 from fs_survives import kill
@@ -296,7 +295,7 @@ def test_renewal_fails_after_the_lease_became_a_file():
 
     with racing() as race:
         check_all(check, itertools.product(HABITS))
-        assert "became an ordinary file" in Path(race.mounts[0].daemon.log).read_text(encoding="utf-8")
+        assert "became an ordinary file" in race.mounts[0].process.text()
 
 
 def test_renewal_under_flock_fails_after_an_expiry_or_a_release():

@@ -6,7 +6,7 @@ import struct
 import tempfile
 
 from fs_survives import kill
-from mountlib import Mount, Node, daemon_pid, fails, in_child, read_files
+from mountlib import Mount, Node, fails, in_child, read_files
 from seed import rng
 
 # seconds: 15
@@ -66,11 +66,11 @@ def test_cost_is_independent_of_held_ranges(m):
         fcntl.lockf(many, fcntl.LOCK_EX, 1, 4 * i)
     cost = {few: 0, many: 0}
     for fd in (few, many) * 5:  # Alternating exposes both files to the same machine load.
-        before = cpu_ns(daemon_pid(m))
+        before = cpu_ns(m.daemon())
         for i in range(100):
             fcntl.lockf(fd, fcntl.LOCK_EX, 1, 400 * i + 2)
             fcntl.lockf(fd, fcntl.LOCK_UN, 1, 400 * i + 2)
-        cost[fd] += cpu_ns(daemon_pid(m)) - before
+        cost[fd] += cpu_ns(m.daemon()) - before
     assert cost[many] < 3 * cost[few], f"{cost[many]} ns with 10000 ranges, {cost[few]} ns with none"
     os.close(few)
     os.close(many)
@@ -102,9 +102,9 @@ def test_cost_of_conflicts_is_independent_of_held_ranges(_):
 
         cost = dict.fromkeys(sizes, 0)
         for name in (*sizes,) * 5:
-            before = cpu_ns(node.daemon.pid)
+            before = cpu_ns(node.process.pid)
             in_child(lambda: conflict(name))
-            cost[name] += cpu_ns(node.daemon.pid) - before
+            cost[name] += cpu_ns(node.process.pid) - before
         assert cost["many"] < 2 * cost["few"], f"CPU time of the node in ns: {cost}"
         for fd in fds.values():
             os.close(fd)

@@ -98,7 +98,7 @@ def test_unmount_fails_delayed_calls():
         with subprocess.Popen([sys.executable, "-c", code, m.path("job")], stderr=subprocess.DEVNULL) as delayed:
             wait_for(lambda: limited(m) == 1)
             assert is_blocked(delayed.pid)
-            m.daemon.stop()
+            m.process.shut_down()
             assert delayed.wait(60) == 1
 
 

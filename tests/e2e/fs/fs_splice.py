@@ -10,7 +10,7 @@ import tempfile
 
 from fs_control import control
 from fs_survives import kill, mounted
-from mountlib import NOBODY, Mount, acquire, at_once, daemon_pid, fails, in_child, need, say, take
+from mountlib import NOBODY, Mount, acquire, at_once, fails, in_child, need, say, take
 
 # seconds: 5
 OPTIONS = ""
@@ -172,7 +172,7 @@ def test_one_thread_with_two_descriptors_sends_all_sizes(m):
     """The thread can outlive a crashed daemon, so it must not keep the daemon's other descriptors open."""
     def size_threads():
         found = []
-        for table in glob.glob(f"/proc/{daemon_pid(m)}/task/*/fd"):
+        for table in glob.glob(f"/proc/{m.daemon()}/task/*/fd"):
             with contextlib.suppress(OSError):  # Other threads and their descriptors come and go.
                 if sorted(map(os.readlink, glob.glob(f"{table}/*"))) == ["/dev/fuse", "anon_inode:[eventfd]"]:
                     found.append(table)

@@ -6,7 +6,7 @@ import subprocess
 
 from cluster import wait_for
 from fs_control import control
-from fs_survives import daemon, mounted
+from fs_survives import mounted
 from mountlib import acquire, fails, is_mounted, program, show, take
 
 OPTIONS = None
@@ -25,7 +25,7 @@ def test_locks_and_open_files_survive_a_takeover():
                 old = m.process
                 m.spawn()
                 wait_for(lambda o=old: int(show(control(m, "status"))["pid"]) != o.pid)
-                assert int(show(control(m, "status"))["pid"]) == m.daemon.pid
+                assert int(show(control(m, "status"))["pid"]) == m.process.pid
                 assert old.alive()  # If it exited, its service manager would restart it.
                 with fails("EAGAIN"):
                     fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -45,13 +45,13 @@ def test_old_mount_resumes_if_its_successor_dies():
     """The old supervisor starts a new daemon."""
     with mounted("take_over") as m, open(m.path("locked"), "w", encoding="utf-8") as mine:
         fcntl.flock(mine, fcntl.LOCK_EX)
-        before = daemon(m)
+        before = m.daemon()
         # Validating the received state needs a file of the same size.
         done = subprocess.run(["sh", "-c", 'ulimit -f 0 && exec "$@"', "sh", *m.argv()], check=False, timeout=60,
                               capture_output=True, text=True)
         assert done.returncode == -signal.SIGXFSZ, done
-        wait_for(lambda: daemon(m) not in (None, before))
-        assert m.daemon.process.poll() is None
+        wait_for(lambda: m.daemon() not in (None, before))
+        assert m.process.alive()
         os.fsync(mine.fileno())
         take(m.path("x"))
 
@@ -63,8 +63,8 @@ def test_takeover_requires_the_option():
         done = subprocess.run(argv, check=False, timeout=60, capture_output=True, text=True)
         assert done.returncode == 32 and "already" in done.stderr, done
         take(m.path("x"))
-        os.kill(m.daemon.pid, signal.SIGKILL)
-        m.daemon.process.wait(60)
+        os.kill(m.process.pid, signal.SIGKILL)
+        m.process.wait(60)
         m.options = "take_over"
         m.start()
         take(m.path("y"))

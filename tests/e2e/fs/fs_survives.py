@@ -11,7 +11,6 @@ from cluster import wait_for
 from fs_control import Events, control
 from inotify import DELETE_SELF, Inotify
 from mountlib import Mount, Node, acquire, expire_soon, fails, is_running, say, take
-from mountlib import daemon_pid as daemon
 
 OPTIONS = None
 
@@ -32,7 +31,7 @@ def mounted(options=""):
 def kill(m, by=signal.SIGKILL):
     """Kill the mount's daemon."""
     pids = []
-    wait_for(lambda: pids.append(daemon(m)) or pids[-1] is not None)
+    wait_for(lambda: pids.append(m.daemon()) or pids[-1] is not None)
     os.kill(pids[-1], by)
     wait_for(lambda: not is_running(pids[-1]))  # Otherwise the next call could signal the same process.
 
@@ -145,10 +144,10 @@ def test_loss_between_two_daemons_is_reported():
     with mounted() as m, Events(m) as e:
         fd = acquire(m.path("short"))
         expire_soon(fd)
-        m.daemon.signal(signal.SIGSTOP)  # Keep the supervisor from starting the next daemon.
+        m.process.freeze()  # Keep the supervisor from starting the next daemon.
         kill(m)
         time.sleep(0.5)
-        m.daemon.signal(signal.SIGCONT)
+        m.process.cont()
         with fails("ESTALE"):
             os.fsync(fd)
         e.wait("lost", path="short", kind="lease")

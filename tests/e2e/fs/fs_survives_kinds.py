@@ -105,10 +105,10 @@ def apart(function):
 
 def test_unprivileged_mount_survives_a_crash():
     with fuse_for_all(), UsersMount() as m:
-        check_locks_survive(m, m.daemon.pid, NOBODY)
+        check_locks_survive(m, m.process.pid, NOBODY)
         with fails("EACCES"):  # Other users still have no access.
             os.listdir(m.dir)
-        m.daemon.stop()  # The unmount works although a previous daemon made the mount.
+        m.process.shut_down()  # The unmount works although a previous daemon made the mount.
         assert not is_mounted(m.dir)
 
 
@@ -126,9 +126,9 @@ def test_unprivileged_allow_other_mount_survives_a_crash():
         cover("/etc/fuse.conf", "user_allow_other\n")
         with UsersMount("allow_other") as m:
             cover(shutil.which("fusermount3"), "#!/bin/sh\nexit 1\n")
-            check_locks_survive(m, m.daemon.pid, NOBODY)
-            check_locks_survive(m, m.daemon.pid)
-            m.daemon.stop()
+            check_locks_survive(m, m.process.pid, NOBODY)
+            check_locks_survive(m, m.process.pid)
+            m.process.shut_down()
             assert is_mounted(m.dir)
             with fails("ENOTCONN"):
                 os.listdir(m.dir)
@@ -151,12 +151,12 @@ class ContainedMount(Mount):
 
     def keeper(self):
         """Return the supervisor's pid in the test's namespace."""
-        first = children(self.daemon.pid)[0]
+        first = children(self.process.pid)[0]
         return first if self.first else children(first)[0]
 
     def close(self):
         os.kill(self.keeper(), signal.SIGTERM)
-        self.daemon.check(self.daemon.process.wait(60))
+        self.process.check_exit()
         assert not is_mounted(self.dir)
         super().close()
 
@@ -218,9 +218,9 @@ def test_file_size_limit_disables_only_crash_recovery():
         try:
             with LimitedMount(source=node.address) as m:
                 take(m.path("x"))
-                assert f" error={errno.EFBIG}\n" in read(m.daemon.log)
-                kill(m.daemon.pid)
-                wait_for(lambda: m.daemon.process.poll() is not None)
+                assert f" error={errno.EFBIG}\n" in m.process.text()
+                kill(m.process.pid)
+                wait_for(lambda: not m.process.alive())
                 with fails("ENOTCONN"):
                     os.listdir(m.dir)
         finally:
@@ -243,11 +243,11 @@ def limit(keeper, soft, hard):
 def test_recovery_waits_while_fork_fails():
     """If the process limit temporarily prevents a new daemon, the mount waits."""
     with fuse_for_all(), UsersMount() as m:
-        keeper = m.daemon.pid
+        keeper = m.process.pid
         most = resource.getrlimit(resource.RLIMIT_NPROC)[1]
         limit(keeper, 0, most)
         kill(keeper)
-        wait_for(lambda: f" error={errno.EAGAIN}\n" in read(m.daemon.log))
+        wait_for(lambda: f" error={errno.EAGAIN}\n" in m.process.text())
         limit(keeper, most, most)
         check_locks_survive(m, keeper, NOBODY)
 

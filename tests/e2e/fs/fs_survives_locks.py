@@ -10,7 +10,7 @@ import threading
 import time
 
 from cluster import wait_for as wait_until
-from fs_survives import daemon, kill
+from fs_survives import kill
 from mountlib import (RENEWED_TTL_S, Helper, Mount, Node, acquire, awaits_reply, fails, read_files, say, show,
                       wait_renewed)
 from seed import rng
@@ -79,7 +79,7 @@ def start_close(*call):
 def begin(m, node, *calls):
     """Start the calls in order and wait until the daemon has read them.  The node does not receive them yet."""
     fd = os.open(m.path("beside"), os.O_CREAT | os.O_RDWR)
-    node.daemon.signal(signal.SIGSTOP)
+    node.process.freeze()
     threads = []
     for call in calls:
         threads.append(Call(*call))
@@ -93,10 +93,10 @@ def kill_under(m, node, *calls, by=signal.SIGKILL):
     """Start the calls, and kill the daemon before any of them completes."""
     threads = begin(m, node, *calls)
     for _ in range(2):
-        before = daemon(m)
+        before = m.daemon()
         kill(m, by)
-        wait_until(lambda: daemon(m) not in (before, None))
-    node.daemon.signal(signal.SIGCONT)
+        wait_until(lambda: m.daemon() not in (before, None))
+    node.process.cont()
     return [t.returned() for t in threads]
 
 
@@ -230,7 +230,7 @@ def test_interrupted_downgrade_takes_effect_immediately():
             os.fsync(fd)
             kill(m)
             os.fsync(fd)
-            node.daemon.signal(signal.SIGCONT)
+            node.process.cont()
             call.returned()
         finally:
             signal.signal(signal.SIGUSR1, before)
@@ -259,7 +259,7 @@ def test_unsent_requests_run_after_a_crash():
         kill(m)
         os.fsync(locked)
         kill(m)
-        node.daemon.signal(signal.SIGCONT)
+        node.process.cont()
         for call in calls:
             call.returned()
         assert not is_free(other, "locked")
@@ -353,7 +353,7 @@ def test_next_daemon_reports_an_expired_session():
         try:
             fd = open_lock(m, "a")
             fcntl.flock(fd, fcntl.LOCK_EX)
-            node.daemon.signal(signal.SIGSTOP)
+            node.process.freeze()
             kill(m)
             wait_until(lambda: signals)
             with fails("ESTALE"):
@@ -361,7 +361,7 @@ def test_next_daemon_reports_an_expired_session():
             kill(m)
             with fails("ESTALE"):
                 os.fsync(fd)
-            node.daemon.signal(signal.SIGCONT)
+            node.process.cont()
             os.close(fd)
             wait_until(lambda: is_free(m, "a"))
         finally:
@@ -446,12 +446,12 @@ def test_frozen_holder_stays_stopped_across_a_crash():
                                   stdout=subprocess.PIPE)
         try:
             holder.stdout.readline()
-            node.daemon.signal(signal.SIGSTOP)
+            node.process.freeze()
             wait_until(lambda: state(holder) == "T")
             holder.send_signal(signal.SIGCONT)
             kill(m)
             wait_until(lambda: state(holder) == "T")
-            node.daemon.signal(signal.SIGCONT)
+            node.process.cont()
             wait_until(lambda: state(holder) == "S")
         finally:
             holder.kill()

@@ -7,7 +7,7 @@ import subprocess
 from cluster import wait_for
 from fs_survives_locks import Call, waits
 from fs_timeouts import Stopped
-from mountlib import Mount, daemon_pid, read_files, take
+from mountlib import Mount, read_files, take
 
 # seconds: 2
 OPTIONS = None
@@ -31,7 +31,7 @@ def test_unmount_during_a_lookup_by_the_daemon():
             mkdir = Call(os.mkdir, bind + "/d")
             wait_for(lambda: waits(mkdir))
             os.close(fd)
-            wait_for(lambda: waits_for_inode_lock(daemon_pid(m)))
+            wait_for(lambda: waits_for_inode_lock(m.daemon()))
             # With these options, umount(8) sends no request to the stopped node.
             subprocess.run(["umount", "--no-canonicalize", "--internal-only", m.dir], check=True, timeout=60)
             s.go_on()
@@ -40,4 +40,4 @@ def test_unmount_during_a_lookup_by_the_daemon():
             s.go_on()
             subprocess.run(["umount", "--lazy", bind], check=True)
         # The daemon exits only after its thread has dropped its reference to the file system.
-        m.daemon.check(m.daemon.process.wait(60))
+        m.process.check_exit()
