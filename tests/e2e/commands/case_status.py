@@ -13,7 +13,6 @@ import subprocess
 import termios
 import urllib.error
 import urllib.request
-from types import SimpleNamespace
 
 from case_member_addresses import set_clock, wrong_clock
 from case_tls_refused import Authority, read, serialization, write, x509
@@ -91,7 +90,7 @@ def mount_status(t, mount):
 
 
 def local_mount_is_reported(t, c):
-    local = Mount(c, "private", [SimpleNamespace(client_address="local")], f"data={t.directory}/private")
+    local = Mount(c, "private", "local", f"data={t.directory}/private")
     shared = c.mount("shared")
     check("local mount" in mount_status(t, local), "a local mount is not reported")
     check("local mount" not in mount_status(t, shared), "a cluster's mount is reported as local")

@@ -20,7 +20,6 @@ import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from types import SimpleNamespace
 
 import released
 from cluster import Mount, Process, check, equal, expect_errno, run_case, wait_for
@@ -123,7 +122,7 @@ def mount_release(t, c, old, name, source, options):
     os.mkdir(directory)
     program = os.path.join(directory, "mount.holdfast")
     install(os.path.join(old, "mount.holdfast"), program)
-    return Mount(released.with_programs(c, directory), name, [SimpleNamespace(client_address=source)], options), program
+    return Mount(released.with_programs(c, directory), name, source, options), program
 
 
 def upgrade(t, c, old, name, source, options):

@@ -16,7 +16,6 @@ import os
 import stat
 import tarfile
 from dataclasses import dataclass, field
-from types import SimpleNamespace
 
 from cluster import Mount, check, equal, run_case
 from released import is_at_least
@@ -154,7 +153,7 @@ def use(c, contents, wanted, listing):
 
 
 def use_local(c, contents, data):
-    local = Mount(c, "local", [SimpleNamespace(client_address="local")], f"{MOUNT_OPTIONS},data={data}")
+    local = Mount(c, "local", "local", f"{MOUNT_OPTIONS},data={data}")
     locks = {f"{contents.local_prefix}{i}": (contents.local_token + i, note)
              for i, note in enumerate(contents.local_notes, 1)}
     first = f"{contents.local_prefix}1"

@@ -6,7 +6,6 @@ import errno
 import os
 import signal
 import subprocess
-from types import SimpleNamespace
 
 from cluster import Mount, Process, check, equal, expect_errno, run_case, unmount, wait_for
 from jobs import replace_daemon, restarts, stop_daemon
@@ -33,7 +32,7 @@ def hold(t, m, kind, prelude=""):
 
 
 def local_mount(t, c, name, options, env=None):
-    return Mount(c, name, [SimpleNamespace(client_address="local")], f"{options},data={t.directory}/{name}", env=env)
+    return Mount(c, name, "local", f"{options},data={t.directory}/{name}", env=env)
 
 
 def holder_keeps_its_lock(t, m, kind):

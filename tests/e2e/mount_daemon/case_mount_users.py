@@ -14,7 +14,6 @@ import signal
 import socket
 import subprocess
 import time
-from types import SimpleNamespace
 
 from service_manager import Manager
 from cluster import Mount, Process, check, equal, run_case, wait_for
@@ -137,7 +136,7 @@ def restart_the_service(t, c, cli):
 
 def restart_a_local_mount(t, c, cli):
     """The node restarts together with the daemon."""
-    m = Mount(c, "local", [SimpleNamespace(client_address="local")], f"{OPTIONS},data={t.directory}/local")
+    m = Mount(c, "local", "local", f"{OPTIONS},data={t.directory}/local")
     queue = Queue(t, cli, m, USER, "local", 2)
     for action in (m.kill_daemon, lambda: stop_daemon(m)):
         replace_daemon(m, action)
