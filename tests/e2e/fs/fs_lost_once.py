@@ -3,7 +3,8 @@ import os
 import re
 import signal
 
-from mountlib import is_running, wait_until
+from cluster import wait_for
+from mountlib import is_running
 from races import EXCL, SHORT_TTL_MS, attempt, racing
 
 # seconds: 12
@@ -28,19 +29,19 @@ def check_signaled_once(options, acquire):
             mount.process.freeze()
             try:
                 os.kill(pid, signal.SIGKILL)
-                wait_until(lambda: not is_running(pid))
-                wait_until(lambda: attempt(b.flock, "job") == "ok")
+                wait_for(lambda: not is_running(pid))
+                wait_for(lambda: attempt(b.flock, "job") == "ok")
             finally:
                 mount.process.cont()
-            wait_until(lambda: attempt(os.fsync, fd) == "ESTALE")
+            wait_for(lambda: attempt(os.fsync, fd) == "ESTALE")
             race.settle()
-            wait_until(lambda: signals)
+            wait_for(lambda: signals)
             assert count_signals(mount) == 1
 
             signals.clear()
             a.flock("next")
             race.break_lock(a, "next")
-            wait_until(lambda: signals)
+            wait_for(lambda: signals)
     finally:
         signal.signal(signal.SIGURG, before)
 
