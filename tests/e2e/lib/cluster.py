@@ -485,7 +485,8 @@ class Cluster:
     def start(self):
         for node in list(self.nodes.values()):
             node.start()
-        self.wait_leader()
+        # Each poll connects to every node, and the first election of several nodes takes hundreds of milliseconds.
+        wait_for("a leader", 60, self.leader, 0.1 if len(self.nodes) > 1 else 0.02)
         return self
 
     def addresses(self, *numbers):
