@@ -155,6 +155,8 @@ void ranking_deinit(struct ranking *r);
 /* jobs.c */
 
 void jobs_update(struct history_db *d, const struct lock_record *r);
+/* Remove the jobs beyond HISTORY_JOBS_MAX. */
+void jobs_trim(struct history_db *d);
 /* Set the jobs of task->status. */
 void jobs_report(struct history_db *d, struct history_task *task);
 

@@ -42,13 +42,18 @@ void history_add_label(struct buf *out, struct bytes path)
     buf_deinit(&text);
 }
 
-void jobs_report(struct history_db *d, struct history_task *task)
+void jobs_trim(struct history_db *d)
 {
     /* Names that were used only once go first, so that they do not displace a recurring job. */
     (void)DB_RUN(d,
                  "DELETE FROM jobs WHERE rowid IN (SELECT rowid FROM jobs"
                  " ORDER BY runs > 1 DESC, start DESC LIMIT -1 OFFSET ?)",
                  {HISTORY_JOBS_MAX});
+}
+
+void jobs_report(struct history_db *d, struct history_task *task)
+{
+    jobs_trim(d);
     struct history_job *jobs = arena_alloc(&task->arena, HISTORY_JOBS_MAX * sizeof *jobs);
     size_t n = 0;
     sqlite3_stmt *s = DB_QUERY(d,

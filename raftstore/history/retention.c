@@ -61,6 +61,9 @@ static uint64_t pages_bytes_max(const struct history_db *d)
 
 static void make_room(struct history_db *d)
 {
+    /* One batch can add thousands of jobs, which belong to no share and would displace every record. */
+    if (d->jobs_changed && db_used_bytes(d) > pages_bytes_max(d))
+        jobs_trim(d);
     while (db_used_bytes(d) > pages_bytes_max(d)) {
         uint64_t share = DB_RUN(d, "SELECT share FROM usage ORDER BY bytes DESC LIMIT 1", {0});
         if (!evict_rows(d, (Hf__Share)share, UINT64_MAX))

@@ -122,6 +122,30 @@ static void test_jobs_that_ran_once_do_not_displace_the_metrics_of_a_daily_job(v
     history_rig_close(&rig);
 }
 
+static void test_burst_of_job_names_does_not_evict_all_records(void **state)
+{
+    static const uint8_t root_directory[RECORD_MODE_BYTES] = {[8] = 0xff, [9] = 0x41};
+    char path[801];
+    (void)state;
+    history_rig_open(&rig, 8);
+    history_rig_hold(&rig, "long", 60 * NS_PER_S, released);
+    /* One command ends all these holds, as the close of a session does, so they form one batch. */
+    for (unsigned i = 0; i < 4000; i++) {
+        struct lock_record r = job;
+        (void)snprintf(path, sizeof path, "%0800u", i);
+        r.token = 1000 + i;
+        r.start_ns = r.end_ns = rig.at.stamp_ns;
+        r.texts[RECORD_PATH] = bytes_str(path);
+        r.texts[RECORD_MODES] = bytes_of(root_directory, sizeof root_directory);
+        history_add(rig.history, rig.at.index + 1, &r);
+    }
+    rig.at.index++;
+    history_advance(rig.history, rig.at);
+    assert_int_equal(n_records("long"), 1);
+    assert_int_equal(n_records(path), 1);
+    history_rig_close(&rig);
+}
+
 static struct history_result search(const char *path, Hf__Query query)
 {
     struct history_result result;
@@ -270,6 +294,7 @@ int main(void)
         cmocka_unit_test(test_records_expire_after_thirty_days),
         cmocka_unit_test(test_replayed_entries_count_once_and_skipped_ones_are_a_gap),
         cmocka_unit_test(test_jobs_that_ran_once_do_not_displace_the_metrics_of_a_daily_job),
+        cmocka_unit_test(test_burst_of_job_names_does_not_evict_all_records),
         cmocka_unit_test(test_every_page_of_a_summary_is_ranked_by_time_waited),
         cmocka_unit_test(test_steps_of_a_recent_period_do_not_grow_with_the_history),
         cmocka_unit_test(test_period_includes_older_holds_that_reach_into_it),
