@@ -1,6 +1,7 @@
 #include "raftstore/listener/events.h"
 
 #include "raftstore/base/clock.h"
+#include "raftstore/base/progress.h"
 #include "raftstore/replica/translate.h"
 #include "raftstore/wire/pack.h"
 #include "raftstore/wire/varint.h"
@@ -89,9 +90,10 @@ struct events {
     TAILQ_HEAD(, events_sub) behind; /* In the order in which they are served. */
     uint64_t n_subscriptions;
     uint64_t turn;
-    uint64_t turn_from_steps; /* counts.steps when the budget was renewed. */
-    int64_t wall_offset_ns;   /* The latest value. */
-    struct buf field;         /* Scratch buffer for one encoded event. */
+    uint64_t turn_from_steps;  /* counts.steps when the budget was renewed. */
+    int64_t wall_offset_ns;    /* The latest value. */
+    struct buf field;          /* Scratch buffer for one encoded event. */
+    struct progress *progress; /* May be NULL. */
 };
 
 struct events *events_new(void)
@@ -104,6 +106,11 @@ struct events *events_new(void)
     for (unsigned i = 0; i < N_BUCKETS; i++)
         LIST_INIT(&e->by_session[i]);
     return e;
+}
+
+void events_set_progress(struct events *e, struct progress *progress)
+{
+    e->progress = progress;
 }
 
 /* Ring buffer. ----------------------------------------------------------------------------- */
@@ -514,6 +521,7 @@ void events_add(struct events *e,
     e->wall_offset_ns = wall_offset_ns;
     for (size_t i = 0; i < effects->n; i++) {
         struct lock_effect f = effects->list[i];
+        progress_step(e->progress);
         if (is_of_file(&f))
             f.session_id = session_id;
         struct delivery d = {.index = index,

@@ -65,6 +65,9 @@ struct events_sub {
 };
 
 struct events *events_new(void);
+/* Make events_add() count its work in `progress` (base/progress.h), which is borrowed. */
+struct progress;
+void events_set_progress(struct events *e, struct progress *progress);
 void events_free(struct events *e); /* Requires no subscribers. Accepts NULL. */
 
 /* Store and publish the effects of one applied command.

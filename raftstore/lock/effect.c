@@ -67,6 +67,7 @@ struct bytes effects_path(struct lock_table *t, const struct path_node *n)
  * table is muted (reports no effects), the next call overwrites the effect. */
 struct lock_effect *effect_add(struct lock_table *t, enum lock_effect_type type)
 {
+    progress_step(t->progress);
     ARRAY_RESERVE(t->effects, t->n_effects, t->effects_alloc);
     struct lock_effect *e = &t->effects[t->n_effects];
     t->n_effects += t->mute ? 0 : 1;

@@ -261,6 +261,7 @@ static void scan_touched(struct lock_table *t)
         again = false;
         for (size_t i = 0; i < t->n_touched; i++) {
             struct path_node *n = t->touched[i];
+            progress_step(t->progress);
             if (n->contention != NULL && n->contention->dirty_start <= n->contention->dirty_end) {
                 scan(t, n);
                 again = true;
@@ -280,17 +281,21 @@ void settle(struct lock_table *t)
     } while (t->n_changes != n_changes);
     for (size_t i = 0; i < t->n_fresh; i++) {
         const struct hold *h = tokens_find(&t->tokens, t->fresh[i]);
+        progress_step(t->progress);
         if (h != NULL && hold_is_wanted(h, NULL))
             effect_hold(t, LOCK_EFFECT_WANTED, h);
     }
     t->n_fresh = 0;
-    for (size_t i = 0; i < t->n_touched && table_has_identity(t); i++)
+    for (size_t i = 0; i < t->n_touched && table_has_identity(t); i++) {
+        progress_step(t->progress);
         lock_directory_sweep(t, t->touched[i]);
+    }
     if (tree_lock_needs_recheck(t))
         /* Only unlocked files were removed above, so this clears the recheck marks and grants
          * nothing. */
         (void)tree_lock_settle(t);
     for (size_t i = 0; i < t->n_touched; i++) {
+        progress_step(t->progress);
         t->touched[i]->touched = 0;
         node_prune(t, t->touched[i]);
     }

@@ -47,8 +47,10 @@ void lapsed_hide(struct lock_table *t, struct session *s)
         return;
     report_holds(t, s, LOCK_EFFECT_ENDED, LOCK_SESSION_ENDED);
     const struct hold *h = s->holds;
-    while (h != NULL && !keeps_abandoned_directory(t, h->node))
+    while (h != NULL && !keeps_abandoned_directory(t, h->node)) {
+        progress_step(t->progress);
         h = hold_extra(h)->session_next;
+    }
     if (h != NULL)
         session_end(t, s); /* The release removes files, which a resume could not restore. */
 }

@@ -63,7 +63,7 @@ struct lock_limits {
  * sessions and 65536 directories.
  *
  * Ending a session releases all its holds in one step, at about 4 us per hold.  The per-session limit,
- * twice the quota, bounds that step, but a session near it takes longer than an election timeout. */
+ * twice the quota, bounds that step. */
 struct lock_limits lock_limits_default(void);
 
 /* The names of the user and the program that requested a lock.  They are untrusted text for
@@ -366,6 +366,10 @@ void lock_step(struct lock_table *t,
  * holders, and lock_digest() must not be called on it.  This suits a rarely read copy of another
  * table.  Muting is O(1); unmuting is O(n) because it recomputes the digest. */
 void lock_table_mute(struct lock_table *t, bool mute);
+
+/* Make lock_step() count its work in `progress` (base/progress.h), which is borrowed and may be NULL. */
+struct progress;
+void lock_table_set_progress(struct lock_table *t, struct progress *progress);
 
 /* Return the earliest pending deadline in cluster time, or LOCK_DEADLINE_NEVER. Deadlines are the
  * expiries of leases, sessions, waits and lock-delays, and the next check of which waiters may be

@@ -8,7 +8,7 @@
  *
  * A session id includes 23 random bits from the client.  Otherwise a mount that outlives a wiped
  * cluster could find another client's session under its id.  A session's holds are limited
- * because they are all released in one step, which must be shorter than an election timeout.
+ * because they are all released in one step, during which a node serves no client.
  *
  * A client never retries a keepalive, because a new one gives a later local deadline.  It does
  * not resume a session that it was closing, because the close may still arrive.  A lease's
@@ -188,8 +188,10 @@ void session_expire(struct lock_table *t, struct session *s)
     assert(!s->lapsed && s->deadline_ns <= t->stamp_ns);
     refuse_waiters(t, s);
     bool ends = s->holds == NULL;
-    for (const struct hold *h = s->holds; h != NULL && !ends; h = hold_extra(h)->session_next)
+    for (const struct hold *h = s->holds; h != NULL && !ends; h = hold_extra(h)->session_next) {
+        progress_step(t->progress);
         ends = hold_is_awaited(h) || linked_may_await(t, h);
+    }
     if (ends) {
         session_end(t, s);
         return;
@@ -197,7 +199,7 @@ void session_expire(struct lock_table *t, struct session *s)
     digest_session(t, s, false);
     heap_remove(t, HEAP_SESSION, s);
     set_lapsed(t, s, true);
-    covered_lapsed(s, true);
+    covered_lapsed(t, s, true);
     RB_INSERT(lapsed_tree, &t->lapsed, s);
     t->n_lapsed++;
     digest_session(t, s, true);
@@ -315,7 +317,7 @@ enum lock_code op_session_keepalive(struct op *o)
         RB_REMOVE(lapsed_tree, &t->lapsed, s);
         t->n_lapsed--;
         set_lapsed(t, s, false);
-        covered_lapsed(s, false);
+        covered_lapsed(t, s, false);
     }
     s->deadline_ns = time_after_ms(t->stamp_ns, s->ttl_ms);
     if (resumed)

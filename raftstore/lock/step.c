@@ -34,6 +34,11 @@ void lock_table_mute(struct lock_table *t, bool mute)
         t->digest = digest_sum(t);
 }
 
+void lock_table_set_progress(struct lock_table *t, struct progress *progress)
+{
+    t->progress = progress;
+}
+
 /* Free a subtree recursively. The depth is bounded, because a path has at most LOCK_COMPONENTS_MAX
  * components and each directory's tree is balanced. */
 static void free_tree(struct path_node *n)

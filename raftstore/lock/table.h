@@ -41,6 +41,7 @@
 #include <bsd/sys/tree.h>
 
 #include "raftstore/base/buf.h"
+#include "raftstore/base/progress.h"
 
 #define LOCK_NS_PER_MS UINT64_C(1000000)
 #define LOCK_NODES_MAX 64    /* Most cluster nodes whose host names the table can record. */
@@ -523,6 +524,7 @@ struct lock_table {
     uint64_t review_ns;
     struct lock_limits limits;
     uint32_t level;
+    struct progress *progress; /* Borrowed; may be NULL. */
     bool mute; /* Produce no events and do not update the digest (lock_table_mute()). */
     /* Checksum of the state: the sum of the hashes of all objects. Not updated while `mute` is
      * set. */

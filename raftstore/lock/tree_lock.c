@@ -82,9 +82,10 @@ void covered_delay(struct lock_table *t, struct path_node *lock, bool add)
         tree_lock_recheck(t, lock);
 }
 
-void covered_lapsed(const struct session *s, bool add)
+void covered_lapsed(const struct lock_table *t, const struct session *s, bool add)
 {
     for (const struct hold *h = s->holds; h != NULL; h = hold_extra(h)->session_next) {
+        progress_step(t->progress);
         if (h->node->contention != NULL)
             h->node->contention->n_lapsed += add ? 1 : (size_t)-1;
         marks_update(h->node);

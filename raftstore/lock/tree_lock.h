@@ -59,7 +59,7 @@ static inline struct claim claim_on_all(const struct claim *c)
 void covered_hold(struct lock_table *t, const struct hold *h, bool add);
 void covered_delay(struct lock_table *t, struct path_node *lock, bool add);
 /* Update the locks that a session holds, after it has lapsed (`add`) or resumed. */
-void covered_lapsed(const struct session *s, bool add);
+void covered_lapsed(const struct lock_table *t, const struct session *s, bool add);
 /* Update the ancestors' counters after a directory moved from parent `from` to parent `to`. */
 void covered_move(struct lock_table *t,
                   struct path_node *from,

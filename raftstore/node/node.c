@@ -249,6 +249,7 @@ static int restore(struct node *n, const struct store_loaded *loaded, char **ret
                                     .level_wait_ms = n->config.level_wait_ms,
                                     .registers_members = n->config.tls != NULL,
                                     .bootstrap_needs_all = !n->config.found,
+                                    .progress = &n->progress,
                                     .io = &node_replica_io,
                                     .io_arg = n};
     events_lost(n->events, loaded->image.index);
@@ -394,7 +395,9 @@ static struct node *node_new(const struct node_config *config, const struct node
     n->hub.emptied = hub_emptied;
     n->hub.arg = n;
     handles_init(n);
+    n->progress = (struct progress){.report = stall_on_progress, .arg = n};
     n->events = events_new();
+    events_set_progress(n->events, &n->progress);
     struct listener_config listener = node_listener_config(n);
     n->listener = listener_new(&listener);
     n->n_open++;

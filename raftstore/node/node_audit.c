@@ -286,7 +286,8 @@ void node_audit_effects(struct node_audit *na,
                         uint64_t index,
                         const struct lock_table *table,
                         const struct lock_command *command,
-                        const struct lock_effects *effects)
+                        const struct lock_effects *effects,
+                        struct progress *progress)
 {
     if (na->audit == NULL)
         return;
@@ -297,8 +298,10 @@ void node_audit_effects(struct node_audit *na,
         na->index = index;
         na->n = 0;
     }
-    for (size_t i = 0; i < effects->n; i++)
+    for (size_t i = 0; i < effects->n; i++) {
+        progress_step(progress);
         on_effect(na, command, &effects->list[i]);
+    }
     if (command->op == LOCK_OP_BREAK && command->target_session != 0 &&
         effects->result.code == LOCK_OK && !effects->result.repeated)
         record_session_break(na, command->target_session);

@@ -19,6 +19,7 @@
 #ifndef HOLDFAST_NODE_NODE_AUDIT_H
 #define HOLDFAST_NODE_NODE_AUDIT_H
 
+#include "raftstore/base/progress.h"
 #include "raftstore/listener/listener.h"
 #include "raftstore/telemetry/audit.h"
 
@@ -71,7 +72,8 @@ void node_audit_effects(struct node_audit *na,
                         uint64_t index,
                         const struct lock_table *table,
                         const struct lock_command *command,
-                        const struct lock_effects *effects);
+                        const struct lock_effects *effects,
+                        struct progress *progress);
 
 /* Write an audit record that carries the current log position, so that a restart finds the position
  * even in a new or rotated audit file.

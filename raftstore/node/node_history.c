@@ -67,6 +67,7 @@ void node_history_effects(struct node *n,
         history_add_clock(h->history, index, command->stamp_ns, command->mtime_ns);
     for (size_t i = 0; i < effects->n_records; i++) {
         const struct lock_record *r = &effects->records[i];
+        progress_step(&n->progress);
         if (command->outcome != LOCK_OUTCOME_UNKNOWN && was_released_by(r, command))
             add_with_outcome(h->history, index, *r, command);
         else

@@ -2,6 +2,7 @@
 #ifndef HOLDFAST_NODE_NODE_INTERNAL_H
 #define HOLDFAST_NODE_NODE_INTERNAL_H
 
+#include "raftstore/base/progress.h"
 #include "raftstore/listener/events.h"
 #include "raftstore/listener/listener.h"
 #include "raftstore/node/node.h"
@@ -17,8 +18,9 @@
 #include <jansson.h>
 #include <limits.h>
 
-#define NODE_READ_NS     UINT64_C(5000000000) /* Server-side timeout of a read. */
-#define NODE_ELECTION_MS 250u                 /* Default election timeout of the replica. */
+#define NODE_READ_NS      UINT64_C(5000000000) /* Server-side timeout of a read. */
+#define NODE_HEARTBEAT_MS 10u                  /* Default heartbeat interval of the replica. */
+#define NODE_ELECTION_MS  250u                 /* Default election timeout of the replica. */
 /* An event loop iteration that takes longer than this is logged as a stall. */
 #define NODE_STALL_LOG_NS UINT64_C(10000000)
 #define NODE_COMPACT_MS   UINT64_C(120000) /* Timeout of a log compaction request. */
@@ -47,6 +49,7 @@ struct node_stall {
     uint64_t cpu_max_ns; /* Most CPU time in one iteration, as opposed to time spent waiting. */
     uint64_t snapshot_max_ns; /* Longest iteration while a snapshot was being taken. */
     uint64_t logged_ns;       /* When a stall was last logged. */
+    uint64_t heartbeat_ns;    /* When heartbeats were last sent from within a turn. */
 };
 
 /* State and statistics of the local snapshots of the lock table. */
@@ -145,6 +148,7 @@ struct node {
     struct peers *peers; /* NULL in an embedded node, which has no peers. */
     struct listener *listener;
     struct events *events;
+    struct progress progress; /* Of applying commands and handling their effects. */
     struct node_audit audit;
     struct node_history history;
     struct endpoint *endpoint; /* NULL if the HTTP endpoint is disabled. */
@@ -396,6 +400,8 @@ void node_level_member(const struct node *n, Hf__Member *m);
 /* stall.c */
 void stall_poll_begins(struct node *n, uint64_t now_ns);
 void stall_poll_ended(struct node *n);
+/* The callback of node.progress: send heartbeats from within a long turn. */
+void stall_on_progress(void *arg);
 
 /* Drop one reference to the node. A closing node is freed when its last reference is dropped. */
 void node_unref(struct node *n);

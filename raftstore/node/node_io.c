@@ -490,7 +490,8 @@ static void io_effects(void *arg,
 {
     struct node *n = arg;
     if (n->audit.audit != NULL)
-        node_audit_effects(&n->audit, index, replica_table(n->replica), command, effects);
+        node_audit_effects(&n->audit, index, replica_table(n->replica), command, effects,
+                           &n->progress);
     node_history_effects(n, index, command, effects);
     events_add(n->events, index, command->stamp_ns, command->session_id, effects,
                n->wall_offset_ns);

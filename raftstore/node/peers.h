@@ -122,6 +122,9 @@ void peers_set(struct peers *p, const struct peers_member *members, unsigned n);
  * if the link is down or its queue is full; Raft retransmits. */
 void peers_send(struct peers *p, uint64_t to, const Hf__PeerFrame *frame);
 
+/* Send the queued frames without waiting for the flush. No callback runs. */
+void peers_try_write(struct peers *p);
+
 /* Stream a snapshot file to a peer. The snapshot_sent callback runs later from the loop.
  *
  * @path: opened before the call returns.

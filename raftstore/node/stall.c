@@ -1,4 +1,5 @@
-/* Measure how long each event loop iteration of a node takes, and log stalls. */
+/* Measure how long each event loop iteration of a node takes, and log stalls.  Keep a long
+ * command from causing an election. */
 #include "raftstore/node/node_internal.h"
 
 #include <time.h>
@@ -56,4 +57,18 @@ void stall_poll_ended(struct node *n)
     uint64_t returned_ns = uv_now(n->config.loop) * NS_PER_MS;
     struct node_stall *s = &n->stall;
     s->turn_from_ns = returned_ns > s->poll_from_ns ? returned_ns : s->poll_from_ns;
+}
+
+void stall_on_progress(void *arg)
+{
+    struct node *n = arg;
+    struct node_stall *s = &n->stall;
+    uint64_t now_ns = clock_mono_ns(clock_system());
+    uint64_t from_ns = s->heartbeat_ns > s->poll_from_ns ? s->heartbeat_ns : s->poll_from_ns;
+    unsigned interval_ms = n->config.heartbeat_ms != 0 ? n->config.heartbeat_ms : NODE_HEARTBEAT_MS;
+    if (n->peers == NULL || now_ns - from_ns < interval_ms * NS_PER_MS)
+        return;
+    s->heartbeat_ns = now_ns;
+    replica_send_heartbeats(n->replica);
+    peers_try_write(n->peers);
 }

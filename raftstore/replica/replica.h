@@ -171,6 +171,8 @@ struct replica_config {
     bool registers_members; /* Note added and removed members in the registry (lock/registry.h). */
     /* Bootstrapping a cluster needs all initial members, not just a quorum. */
     bool bootstrap_needs_all;
+    /* Counts the work of applying commands; see replica_send_heartbeats(). Borrowed; may be NULL. */
+    struct progress *progress;
     const struct replica_io *io;
     void *io_arg;
 };
@@ -329,6 +331,12 @@ void replica_want_snapshot(struct replica *r);
  * expires later is deferred to the next iteration, as a heartbeat may be unread.
  * Return: the latest time at which to call this function again. */
 uint64_t replica_flush(struct replica *r, uint64_t now_ns, uint64_t heard_ns);
+
+/* Tell the peers that this node is alive: a leader sends heartbeats, and a follower responds to its
+ * leader. This function changes no Raft state and does not access the lock table, so it may be called
+ * from any callback while a command is applied. The driver does so, and writes the frames
+ * immediately, to keep a command that outlasts the election timeout from causing an election. */
+void replica_send_heartbeats(struct replica *r);
 
 /* Return true if this node can risk blocking briefly, for example on disk I/O. The leader must keep
  * a quorum among the nodes that never block, or it would step down. Always false while there is no

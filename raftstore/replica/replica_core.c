@@ -401,6 +401,31 @@ void core_timeouts(struct replica *r)
 
 /* ---- Stalling ---------------------------------------------------------------------------- */
 
+void replica_send_heartbeats(struct replica *r)
+{
+    struct replica_view v = replica_view(r);
+    if (r->state == RAFT_FOLLOWER && r->leader_id != 0) {
+        /* The response acknowledges no entry, so it only counts as contact. */
+        codec_send(r, &(struct raft_message){.type = RAFT_APPEND_ENTRIES_RESULT,
+                                             .server_id = r->leader_id,
+                                             .append_entries_result = {.term = v.term}});
+    }
+    /* With the commit index, the followers apply a long command at the same time as the leader. */
+    struct raft_message heartbeat = {
+        .type = RAFT_APPEND_ENTRIES,
+        .append_entries = {.term = v.term,
+                           .prev_log_index = v.last_index,
+                           .prev_log_term = v.last_term,
+                           .leader_commit = v.commit_index},
+    };
+    for (unsigned i = 0; i < r->core.configuration.n && replica_is_leader(r); i++) {
+        const struct raft_server *s = &r->core.configuration.servers[i];
+        heartbeat.server_id = s->id;
+        if (s->id != r->config.id && s->role != RAFT_SPARE)
+            codec_send(r, &heartbeat);
+    }
+}
+
 bool replica_may_stall(const struct replica *r)
 {
     const struct raft_server *self = replica_member(r, r->config.id);

@@ -131,9 +131,10 @@ static void send_checkups(struct replica *r)
 static bool is_outpaced(struct replica *r)
 {
     const struct pending_write *w = write_oldest_committed(r);
-    if (w == NULL)
+    if (w == NULL || r->listened_ns < w->issued_ns)
         return false;
-    uint64_t age_ns = r->now_ns - w->issued_ns;
+    /* The write may have completed while this node was applying a long command. */
+    uint64_t age_ns = r->listened_ns - w->issued_ns;
     return age_ns >= GIVE_WAY_NS && age_ns > FACTOR * (w->committed_ns - w->issued_ns);
 }
 

@@ -39,7 +39,8 @@ struct stream {
     enum tls_role role;
     bool secure; /* The stream requires TLS. */
     bool is_unix;
-    bool write_busy; /* libuv is writing `writing`. */
+    bool write_busy;   /* libuv is writing `writing`. */
+    int encrypt_error; /* Kept for the flush, because stream_try_write() cannot end the stream. */
     bool dirty;
     bool flush_last; /* The stream is in stream_hub.dirty_last instead of stream_hub.dirty. */
     bool throttled;

@@ -24,12 +24,12 @@ bool stream_has_wire(const struct stream *s)
 static int encrypt(struct stream *s)
 {
     if (s->tls == NULL || !tls_session_open(s->tls) || s->out.size == 0)
-        return 0;
-    int rv = tls_output(s->tls, bytes_of(s->out.data, s->out.size));
+        return s->encrypt_error;
+    s->encrypt_error = tls_output(s->tls, bytes_of(s->out.data, s->out.size));
     s->out.size = 0;
     if (s->out.size_alloc > STREAM_KEEP_BYTES)
         buf_deinit(&s->out);
-    return rv;
+    return s->encrypt_error;
 }
 
 void stream_final_write(struct stream *s)
@@ -137,6 +137,18 @@ static void write_now(struct stream *s)
         s->write_busy = false;
         stream_end(s, rv);
     }
+}
+
+void stream_try_write(struct stream *s)
+{
+    if (s->closing || s->write_busy || encrypt(s) < 0)
+        return;
+    struct buf *wire = wire_of(s);
+    if (wire == NULL || wire->size == 0)
+        return;
+    int n = uv_try_write(&s->uv.stream, &(uv_buf_t){(char *)wire->data, wire->size}, 1);
+    if (n > 0)
+        buf_consume(wire, (size_t)n);
 }
 
 void stream_hub_write(struct stream_hub *hub)

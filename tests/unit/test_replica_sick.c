@@ -5,6 +5,7 @@
 
 #include <cmocka.h>
 
+#include "raftstore/base/progress.h"
 #include "raftstore/lock/view.h"
 #include "tests/unit/test_replica_rig.h"
 
@@ -167,6 +168,79 @@ static void test_corrected_clock_does_not_raise_tokens(void **state)
     rig_close(&rig);
 }
 
+static void send_heartbeats(void *arg)
+{
+    (void)arg;
+    replica_send_heartbeats(rig.r);
+}
+
+static void test_leader_sends_the_commit_index_while_it_applies_a_long_command(void **state)
+{
+    struct progress progress = {.report = send_heartbeats};
+    const unsigned n_rounds = 4;
+    (void)state;
+    rig_open(&rig, &three);
+    rig_ready(&rig);
+    rig_hold_locks(rig.r->table, n_rounds * PROGRESS_STEPS);
+    rig.r->config.progress = &progress;
+    rig.r->lead.base_stamp_ns += 2000 * NS_PER_S; /* The next command expires all locks. */
+    (void)rig_flush(&rig);
+    rig_forget(&rig);
+    rig_ack_all(&rig, 2);
+    struct replica_view v = replica_view(rig.r);
+    assert_int_equal(lock_counts(replica_table(rig.r)).holds, 0);
+    assert_true(rig_count(&rig, HF__PEER_FRAME__BODY_APPEND_ENTRIES) >= 2 * n_rounds);
+    for (uint64_t id = 2; id <= 3; id++) {
+        const Hf__AppendEntries *m =
+            rig_last(&rig, id, HF__PEER_FRAME__BODY_APPEND_ENTRIES)->append_entries;
+        assert_int_equal(m->n_entries, 0);
+        assert_int_equal(m->prev_log_index, v.last_index);
+        assert_int_equal(m->prev_log_term, v.term);
+        assert_int_equal(m->leader_commit, v.applied_index);
+    }
+    rig_close(&rig);
+}
+
+static void test_heartbeat_of_a_follower_acknowledges_no_entry(void **state)
+{
+    Hf__Entry entry = rig_entry(1);
+    (void)state;
+    rig_open(&rig, &three);
+    rig.hold_writes = true;
+    rig_append(&rig, 2, 1, 1, 1, 1, &entry, 1);
+    rig_forget(&rig);
+    replica_send_heartbeats(rig.r);
+    assert_int_equal(rig.n_sent, 1);
+    const Hf__AppendEntriesResult *m =
+        rig_last(&rig, 2, HF__PEER_FRAME__BODY_APPEND_ENTRIES_RESULT)->append_entries_result;
+    assert_int_equal(m->term, 1);
+    assert_int_equal(m->rejected + m->last_log_index, 0);
+    rig_close(&rig);
+}
+
+static void test_leader_does_not_blame_its_disk_for_a_long_turn(void **state)
+{
+    (void)state;
+    rig_open(&rig, &three);
+    rig_ready(&rig);
+    rig.hold_writes = true;
+    assert_int_equal(rig_submit(&rig, 1), REPLICA_OK);
+    rig_pass(&rig, 1);
+    rig_ack_all(&rig, 2);
+    rig_ack_all(&rig, 3);
+    rig_pass(&rig, 1);
+    uint64_t polled_ns = rig.now_ns;
+    rig.now_ns += 3 * NS_PER_S;
+    rig_ack_all(&rig, 2);
+    rig_ack_all(&rig, 3);
+    (void)replica_flush(rig.r, rig.now_ns, polled_ns);
+    assert_int_equal(rig_count(&rig, HF__PEER_FRAME__BODY_TIMEOUT_NOW), 0);
+    /* The write is still pending after the next poll, so the disk has really stalled. */
+    (void)rig_flush(&rig);
+    assert_int_equal(rig_count(&rig, HF__PEER_FRAME__BODY_TIMEOUT_NOW), 1);
+    rig_close(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -175,6 +249,9 @@ int main(void)
         cmocka_unit_test(test_slow_leader_gives_way_only_to_much_faster_followers),
         cmocka_unit_test(test_transfer_under_load_waits_for_slow_disks),
         cmocka_unit_test(test_announced_time_counts_only_after_entries_of_its_term),
+        cmocka_unit_test(test_leader_sends_the_commit_index_while_it_applies_a_long_command),
+        cmocka_unit_test(test_heartbeat_of_a_follower_acknowledges_no_entry),
+        cmocka_unit_test(test_leader_does_not_blame_its_disk_for_a_long_turn),
         cmocka_unit_test(test_corrected_clock_does_not_raise_tokens),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
