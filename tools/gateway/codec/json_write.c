@@ -96,15 +96,28 @@ static bool is_escaped(uint8_t c)
     return c < 0x20 || c == '"' || c == '\\';
 }
 
-static void add_escaped(struct buf *out, uint8_t c)
+/* Append the escapes for the leading bytes of `p` that need one.  Returns the number of those bytes. */
+static size_t add_escapes(struct buf *out, const uint8_t *p, size_t size)
 {
-    static const char plain[] = "\"\\\b\f\n\r\t", letters[] = "\"\\bfnrt";
+    static const char letters[] = {['"'] = '"',  ['\\'] = '\\', ['\b'] = 'b', ['\f'] = 'f',
+                                   ['\n'] = 'n', ['\r'] = 'r',  ['\t'] = 't'};
     static const char hex[] = "0123456789ABCDEF";
-    const char *at = c != '\0' ? strchr(plain, c) : NULL;
-    if (at != NULL)
-        buf_add(out, (const char[]){'\\', letters[at - plain]}, 2);
-    else
-        buf_add(out, (const char[]){'\\', 'u', '0', '0', hex[c >> 4], hex[c & 15]}, 6);
+    size_t n = 0;
+    while (n < size && is_escaped(p[n]))
+        n++;
+    char *begin = (char *)buf_reserve(out, 6 * n), *to = begin;
+    for (size_t i = 0; i < n; i++) {
+        if (letters[p[i]] != '\0') {
+            *to++ = '\\';
+            *to++ = letters[p[i]];
+        } else {
+            to = mempcpy(to, "\\u00", 4);
+            *to++ = hex[p[i] >> 4];
+            *to++ = hex[p[i] & 15];
+        }
+    }
+    out->size += (size_t)(to - begin);
+    return n;
 }
 
 /* Append an escaped string.  Returns false on invalid UTF-8, leaving partial output in `out`. */
@@ -118,8 +131,8 @@ static bool add_string(struct buf *out, struct bytes value)
             return false;
         if (is_escaped(p[i])) {
             buf_add(out, p + done, i - done);
-            add_escaped(out, p[i]);
-            done = i + 1;
+            n = add_escapes(out, p + i, value.size - i);
+            done = i + n;
         }
         i += n;
     }
