@@ -61,7 +61,7 @@ struct stream {
     struct held_back {
         uint64_t index;
         struct buf text;
-    } *held_back; /* Events to send once the query for the lock's state completes. */
+    } * held_back; /* Events to send once the query for the lock's state completes. */
     size_t n_held_back;
 };
 TAILQ_HEAD(stream_list, stream);
@@ -187,8 +187,10 @@ static ssize_t on_read(void *arg, uint64_t position, char *out, size_t size)
 {
     struct stream *s = arg;
     (void)position;
+    /* After an error from this callback, libmicrohttpd would keep the socket open for as long as any
+     * older connection is idle.  A regular end makes it notice the disconnect itself. */
     if (s->request == NULL || s->request->state == REQUEST_STATE_GONE)
-        return MHD_CONTENT_READER_END_WITH_ERROR;
+        return MHD_CONTENT_READER_END_OF_STREAM;
     if (s->out.size > 0) {
         size_t n = s->out.size < size ? s->out.size : size;
         memcpy(out, s->out.data, n);
