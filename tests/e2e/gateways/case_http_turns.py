@@ -92,10 +92,15 @@ def many_streams_are_served_and_closed_over_several_turns(site):
         with at_least_turns(site, 3 * 32, "96 events for 3000 streams"):
             execute(c, (acquire(*[f"popular/{i}-{k}" for k in range(16)]) for i in range(6)))
             read_until(connections[0], b"popular/5-15")
-        site.gateway.process.stop()
-    with at_least_turns(site, 3000 // 64, "closing 3000 streams"):
-        site.gateway.process.cont()
-        wait_for("the streams to close", 60, lambda: len(os.listdir(f"/proc/{site.gateway.process.pid}/fd")) < 100)
+        with arriving_together(site.gateway, [encode("GET /metrics")]) as scrapers:
+            for connection in connections:
+                connection.close()
+            with at_least_turns(site, 3000 // 64, "closing 3000 streams"):
+                metrics = responses(site.gateway, scrapers)[0].body
+                check(int(metrics.split(b"\nholdfast_gateway_event_streams ")[1].split()[0]) > 0,
+                      "a request waited until the gateway had detected all 3000 disconnects")
+                wait_for("the streams to close", 60,
+                         lambda: len(os.listdir(f"/proc/{site.gateway.process.pid}/fd")) < 100)
 
 
 def main(t):

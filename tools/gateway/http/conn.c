@@ -4,11 +4,14 @@
 #include "tools/gateway/core/metrics.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
+#include <sys/epoll.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #define DRAIN_QUIET_MS 1000
 #define PARK_IDLE_MS   500
@@ -16,6 +19,8 @@
 #define PARKED_MAX 512u
 /* Suspended connections that one MHD_run() closes.  Thousands of clients can disconnect together. */
 #define CLOSES_MAX 64u
+/* Events of suspended connections that one turn handles. */
+#define EVENTS_MAX 256
 
 void conns_init(
     struct conns *cs, uv_loop_t *loop, struct metrics *metrics, unsigned n_max, uint64_t idle_ms)
@@ -126,9 +131,15 @@ static unsigned is_busy(const struct conn *c)
     return c->phase != PHASE_FRESH && c->phase != PHASE_IDLE && !c->suspended;
 }
 
-static void on_poll_closed(uv_handle_t *handle)
+/* Poll the socket for `events`, or stop polling it if they are 0.  Returns false on failure. */
+static bool watch(struct conn *c, uint32_t events)
 {
-    free(handle->data);
+    struct epoll_event event = {.events = events, .data.ptr = c};
+    int op = events == 0 ? EPOLL_CTL_DEL : c->events == 0 ? EPOLL_CTL_ADD : EPOLL_CTL_MOD;
+    if (c->events != events && epoll_ctl(c->conns->epoll_fd, op, c->fd, &event) < 0)
+        return false;
+    c->events = events;
+    return true;
 }
 
 void conn_closed(struct conn *c)
@@ -140,10 +151,8 @@ void conn_closed(struct conn *c)
     if (cs->n-- == cs->n_max)
         cs->on_work(cs->arg); /* libmicrohttpd resumes accepting only on its next run. */
     cs->metrics->connections = cs->n;
-    if (c->has_poll)
-        uv_close((uv_handle_t *)&c->poll, on_poll_closed);
-    else
-        free(c);
+    (void)watch(c, 0);
+    free(c);
 }
 
 struct bytes conn_peer(const struct conn *c)
@@ -241,39 +250,54 @@ static void hung_up(struct conn *c)
     c->conns->on_work(c->conns->arg);
 }
 
-static bool watch(struct conn *c, int events);
-
-static void on_poll(uv_poll_t *poll, int status, int events)
+static void on_event(struct conn *c, uint32_t events)
 {
-    struct conn *c = poll->data;
     if (c->idle_parked) {
         conn_wake(c); /* The idle client has sent a new request or disconnected. */
         return;
     }
-    if (status == 0 && (events & UV_DISCONNECT) == 0) {
+    if (events == EPOLLIN) {
         /* Data has arrived, which libmicrohttpd reads later.  Watch only for a disconnect. */
-        (void)watch(c, UV_DISCONNECT);
+        (void)watch(c, EPOLLRDHUP);
         return;
     }
-    (void)uv_poll_stop(poll);
-    c->events = 0;
+    (void)watch(c, 0);
     if (c->suspended)
         hung_up(c); /* If the connection is not suspended, libmicrohttpd sees the disconnect. */
 }
 
-/* Poll the socket for `events`.  Returns false on failure, such as descriptor exhaustion. */
-static bool watch(struct conn *c, int events)
+/* Only MHD_run() frees connections, so the pointers of a batch stay valid. */
+static void on_poll(uv_poll_t *poll, int status, int poll_events)
 {
-    if (c->events == events)
-        return true;
-    if (!c->has_poll) {
-        if (uv_poll_init(c->conns->loop, &c->poll, c->fd) < 0)
-            return false;
-        c->has_poll = true;
-        c->poll.data = c;
+    struct conns *cs = poll->data;
+    struct epoll_event events[EVENTS_MAX];
+    (void)status;
+    (void)poll_events;
+    int n = epoll_wait(cs->epoll_fd, events, EVENTS_MAX, 0);
+    for (int i = 0; i < n; i++)
+        on_event(events[i].data.ptr, events[i].events);
+}
+
+int conns_start(struct conns *cs)
+{
+    cs->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+    if (cs->epoll_fd < 0)
+        return -errno;
+    int rv = uv_poll_init(cs->loop, &cs->poll, cs->epoll_fd);
+    if (rv < 0) {
+        (void)close(cs->epoll_fd);
+        return rv;
     }
-    c->events = uv_poll_start(&c->poll, events, on_poll) == 0 ? events : 0;
-    return c->events != 0;
+    cs->poll.data = cs;
+    (void)uv_poll_start(&cs->poll, UV_READABLE, on_poll); /* Fails only with invalid events. */
+    return 0;
+}
+
+void conns_stop(struct conns *cs, uv_close_cb cb, void *arg)
+{
+    cs->poll.data = arg;
+    uv_close((uv_handle_t *)&cs->poll, cb);
+    (void)close(cs->epoll_fd);
 }
 
 static void park(struct conn *c)
@@ -283,7 +307,7 @@ static void park(struct conn *c)
     if (c->events == 0)
         /* If the socket cannot be polled, a disconnect is detected only when the response is sent.
          */
-        (void)watch(c, UV_DISCONNECT);
+        (void)watch(c, EPOLLRDHUP);
 }
 
 static void unpark(struct conn *c)
@@ -363,8 +387,7 @@ static void park_idle(struct conns *cs)
         if (!c->answered)
             return;
         c->answered = false;
-        if (!may_park || c->shut || cs->n_parked >= PARKED_MAX ||
-            !watch(c, UV_READABLE | UV_DISCONNECT))
+        if (!may_park || c->shut || cs->n_parked >= PARKED_MAX || !watch(c, EPOLLIN | EPOLLRDHUP))
             continue;
         c->idle_parked = true;
         cs->n_idle_parked++;

@@ -20,14 +20,11 @@ struct conn {
     struct conns *conns;
     struct MHD_Connection *mhd;
     struct http_request *request; /* The current request; NULL between requests. */
-    /* Watches the socket while libmicrohttpd has it suspended; initialized on first use. */
-    uv_poll_t poll;
     int fd;
     uint8_t peer[16]; /* The client's IPv4 address or IPv6 /64 prefix, for rate limiting. */
     enum phase phase;
     uint64_t since_ms; /* Loop time at which the phase began. */
-    bool has_poll;
-    int events; /* Events that `poll` waits for; 0 if it is stopped. */
+    uint32_t events;   /* The socket's events in conns.epoll_fd; 0 if it is not in that set. */
     /* The connection is suspended while its request waits for a response or for stream data. */
     bool suspended;
     /* The connection is to be suspended in libmicrohttpd once the current MHD_run() returns. */
@@ -47,6 +44,10 @@ struct conns {
     struct metrics *metrics;
     struct conn_list by_phase[PHASES];
     struct conn_list gone;
+    /* Watches the sockets that libmicrohttpd has suspended.  libuv would deliver the events of
+     * thousands of sockets in one turn, whereas this set is read in batches. */
+    int epoll_fd;
+    uv_poll_t poll; /* Of `epoll_fd`. */
     /* Maximum time that a connection may stay in each phase; UINT64_MAX for no limit. */
     uint64_t limit_ms[PHASES];
     unsigned n;
@@ -67,6 +68,12 @@ struct conns {
 /* Initialize the connection set.  `idle_ms` is the maximum idle time between requests. */
 void conns_init(
     struct conns *cs, uv_loop_t *loop, struct metrics *metrics, unsigned n_max, uint64_t idle_ms);
+
+/* Start watching suspended connections.  Returns 0 or a negative errno. */
+int conns_start(struct conns *cs);
+
+/* Stop watching, after all connections have closed.  `cb` receives a handle whose data is `arg`. */
+void conns_stop(struct conns *cs, uv_close_cb cb, void *arg);
 
 /* Register an accepted connection, evicting another if necessary.  Returns NULL on failure. */
 struct conn *conn_open(struct conns *cs, struct MHD_Connection *mhd);

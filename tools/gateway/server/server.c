@@ -368,6 +368,20 @@ static int start_handles(struct server *s, char **ret_message)
     return 0;
 }
 
+static int start_conns(struct server *s, char **ret_message)
+{
+    int rv = conns_start(&s->conns);
+    if (rv < 0)
+        *ret_message = xasprintf("cannot create an epoll descriptor for HTTP connections: %s",
+                                 uv_strerror(rv));
+    return rv;
+}
+
+static void free_unstarted(uv_handle_t *handle)
+{
+    free(handle->data);
+}
+
 int server_new(struct gateway *gw, struct server **ret, char **ret_message)
 {
     const struct options *o = gw->options;
@@ -387,13 +401,19 @@ int server_new(struct gateway *gw, struct server **ret, char **ret_message)
     if (rv == 0)
         rv = start_mhd(s, o, ret_message);
     if (rv == 0)
+        rv = start_conns(s, ret_message);
+    bool has_conns = rv == 0;
+    if (rv == 0)
         rv = start_handles(s, ret_message);
     if (rv < 0) {
         if (s->mhd != NULL)
             MHD_stop_daemon(s->mhd); /* Also closes the listening socket. */
         else if (s->fd >= 0)
             (void)close(s->fd);
-        free(s);
+        if (has_conns)
+            conns_stop(&s->conns, free_unstarted, s);
+        else
+            free(s);
         return rv;
     }
     *ret = s;
@@ -444,7 +464,7 @@ static void on_http_closed(void *arg)
     unref(arg);
 }
 
-static void on_sweep_closed(uv_handle_t *handle)
+static void on_handle_closed(uv_handle_t *handle)
 {
     unref(handle->data);
 }
@@ -467,8 +487,9 @@ void server_close(struct server *s, void (*cb)(void *arg), void *arg)
         }
     }
     (void)MHD_run(s->mhd); /* MHD_stop_daemon() requires that no connection is suspended. */
-    s->n_open = 2;
+    s->n_open = 3;
     http_loop_close(&s->http, on_http_closed, s);
-    uv_close((uv_handle_t *)&s->sweep, on_sweep_closed);
+    uv_close((uv_handle_t *)&s->sweep, on_handle_closed);
     MHD_stop_daemon(s->mhd);
+    conns_stop(&s->conns, on_handle_closed, s);
 }
