@@ -14,6 +14,7 @@ void effects_begin(struct lock_table *t)
     t->n_effects = t->n_hold_records = 0;
     struct arena_chunk *c = t->arena;
     while (c != NULL && c->next != NULL) {
+        progress_step(t->progress);
         t->arena = c->next;
         free(c);
         c = t->arena;
