@@ -7,7 +7,7 @@ import struct
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from stalls_frame import HELD, QUEUE, WIDE, Call, Client, Row, batches, long_path, session, shared
+from stalls_frame import HELD, LARGE, QUEUE, WIDE, Call, Client, Row, batches, long_path, session, shared
 from stalls_wire import DAY_MS, FOREVER, acquire, command, execute, flags, hold_all, lib, pack, wire
 
 ROWS: list[Row] = []
@@ -95,6 +95,23 @@ def _(client: Client, c: Any) -> Iterator[Call]:
     with session(client) as victim:
         fill_session(client, victim, 100_000)
         yield lambda: execute(c, [command("break", target_session=victim.session_id)])
+
+
+@row("expiry and resume of sessions with 100,000 holds in all", "session-keepalive", SESSION_LIMIT)
+def _(client: Client, c: Any) -> Iterator[Call]:
+    def lapse() -> None:
+        # A session's TTL is fixed, so this session is filled within the measurement.
+        ttl_ms = client.site.scale.of(5000)
+        c.session_id = wire.one(execute(c, [command("session-open", ttl_ms=ttl_ms, host="bench")])[0], 3)
+        execute(c, (body for some in batches(paths) for body in (keepalive, acquire(*some))), *codes, window=32)
+        lib.wait_for("the session to expire", 60, lambda: not c.tokens(paths[0]), 0.1)
+        execute(c, [keepalive], *codes)
+
+    paths = [f"{client.name}/{i}" for i in share(client, 100_000)]
+    keepalive = command("session-keepalive")
+    codes = ["ok"] if client.site.scale is LARGE else ["ok", "no_session"]  # A tiny TTL can end the session early.
+    execute(c, [command("session-close")])
+    yield lapse
 
 
 @row("acquire of 16 longest paths", "acquire")

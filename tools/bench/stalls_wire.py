@@ -6,7 +6,6 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-import harness  # noqa: F401  (It adds the test library to the path.)
 import cluster  # type: ignore[import]
 import wire as wire_module  # type: ignore[import]
 
