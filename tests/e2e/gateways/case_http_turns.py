@@ -46,7 +46,7 @@ def large_acquire(name):
 
 def large_bodies_are_parsed_in_separate_turns(site):
     with arriving_together(site.gateway, [encode("POST /locks/acquire", b"{}".ljust(5000))] * 120) as connections:
-        with at_least_turns(site, 39, "120 large bodies"):
+        with at_least_turns(site, 119, "120 large bodies"):
             equal({r.status for r in responses(site.gateway, connections)}, {400}, "the statuses")
 
 

@@ -23,7 +23,7 @@
  * connections. */
 #define ACCEPT_TURNS_MAX 1024u
 /* A larger body takes long to parse, so its request waits in a queue that advances by one request in
- * each MHD_run(). */
+ * each turn. */
 #define SMALL_BODY_BYTES_MAX 4096u
 /* A run with this many pieces of bodies ends the turn.  A client can send each byte as a chunk. */
 #define PIECES_MAX 1024u
@@ -294,7 +294,7 @@ static void on_ran(void *arg)
         router_run(request);
         http_loop_due(&s->http);
     }
-    s->http.yields = s->n_pieces >= PIECES_MAX || !TAILQ_EMPTY(&s->conns.gone);
+    s->http.yields = request != NULL || s->n_pieces >= PIECES_MAX || !TAILQ_EMPTY(&s->conns.gone);
     s->n_pieces = 0;
     s->gw->n_runs++;
     conns_ran(&s->conns);
