@@ -79,6 +79,17 @@ def large_responses_share_no_query(site):
     check(site.leader.wait_ready()["reads"] >= n_reads + 8, "large responses were built from one query")
 
 
+def concurrent_breaks_list_each_hold_once(site):
+    with site.session() as c:
+        execute(c, (acquire("contested", owner=str(i), mode=1) for i in range(200)))
+    tokens = [hold["version"] for hold in site.gateway.get("/locks/contested").json["holds"]]
+    requests = [encode("POST /locks/break", {"lock_id": "contested", **more})
+                for more in ({"token": tokens[0]}, {}, {"token": tokens[100]})]
+    with arriving_together(site.gateway, requests) as connections:
+        listed = [hold["version"] for r in responses(site.gateway, connections) for hold in r.json.get("holds", [])]
+    equal(sorted(listed), sorted(tokens), "the holds that the responses list as broken")
+
+
 def many_streams_are_served_and_closed_over_several_turns(site):
     with contextlib.ExitStack() as stack, site.session() as c:
         connections = []
@@ -111,6 +122,7 @@ def main(t):
     tiny_chunks_are_parsed_one_buffer_in_a_turn(site)
     body_with_too_many_values_is_rejected(site)
     large_responses_share_no_query(site)
+    concurrent_breaks_list_each_hold_once(site)
     many_streams_are_served_and_closed_over_several_turns(site)
 
 

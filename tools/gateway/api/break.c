@@ -33,8 +33,9 @@ struct break_op;
 struct target {
     struct break_op *break_op;
     uint64_t token;
-    /* The hold as JSON for the response; empty if it was not found on the requested lock. */
-    struct buf shown;
+    /* The hold's JSON in break_op.broken; empty if it was not found on the requested lock. */
+    size_t json_begin, json_end;
+    bool is_broken;
 };
 
 struct break_op {
@@ -53,7 +54,9 @@ struct break_op {
     /* Number of holds that were broken, or that ended before they could be broken. */
     uint64_t n_ended;
     uint64_t n_broken;
-    struct buf broken; /* The broken holds, as JSON array elements. */
+    /* The broken holds, as JSON array elements.  All targets are appended in advance, because a turn
+     * can receive thousands of results, and copying a hold for each would take too long. */
+    struct buf broken;
     /* Number of broken holds that have a JSON description; only the first LISTED_MAX are in
      * `broken`. */
     unsigned n_listed;
@@ -70,8 +73,6 @@ struct break_op {
 
 static void drop_targets(struct break_op *b)
 {
-    for (size_t i = 0; i < b->n_targets; i++)
-        buf_deinit(&b->targets[i].shown);
     free(b->targets);
     b->targets = NULL;
     b->n_targets = b->n_sent = b->n_completed = 0;
@@ -174,10 +175,26 @@ static int send_break(struct target *t)
                                  on_result, t, NULL);
 }
 
+/* Remove the targets that the response does not list from `broken`. */
+static void keep_broken_targets(struct break_op *b)
+{
+    size_t size = b->targets[0].json_begin;
+    for (const struct target *t = b->targets; t < b->targets + b->n_targets; t++) {
+        if (!t->is_broken || t->json_begin == t->json_end || b->n_listed++ >= LISTED_MAX)
+            continue;
+        size_t begin = t->json_begin + (size == 0 && t->json_begin > 0); /* Omit a leading comma. */
+        if (begin != size)
+            memmove(b->broken.data + size, b->broken.data + begin, t->json_end - begin);
+        size += t->json_end - begin;
+    }
+    b->broken.size = size;
+}
+
 /* Called when the break commands for all holds found by the last query have completed.  Queries the
  * lock again if holds remain or the gateway's cluster session was lost; otherwise responds. */
 static void finish_round(struct break_op *b)
 {
+    keep_broken_targets(b);
     bool all = b->token != 0 ? !client_is_session_loss(b->code)
                              : b->n_broken > 0 && b->n_ended >= b->n_wanted;
     if (b->request != NULL && b->status == 0 && !all) {
@@ -215,22 +232,12 @@ static void on_result(void *arg, const struct client_result *r)
     } else if (r->status == 0 && r->result->code == LOCK_OK) {
         b->n_broken++;
         b->n_ended++;
-        if (t->shown.size > 0 && b->n_listed++ < LISTED_MAX)
-            json_add_raw(&b->broken, NULL, buf_bytes(&t->shown));
+        t->is_broken = true;
     } else if (r->status == 0) {
         b->code = r->result->code;
         b->n_ended += b->code == LOCK_NOT_HELD || b->code == LOCK_NOT_OWNER;
     }
-    buf_deinit(&t->shown);
     send_batch(b);
-}
-
-static struct buf hold_json(const struct gateway *gw, const Hf__Hold *h)
-{
-    struct buf o = json_begin();
-    show_hold(&o, gw, h);
-    json_close(&o, '}');
-    return o;
 }
 
 /* Build the list of holds to break from a query result.  If the client gave a fencing token, that
@@ -241,12 +248,18 @@ static void set_targets(struct break_op *b, const Hf__Node *n)
     drop_targets(b);
     b->n_targets = b->token != 0 ? 1 : n != NULL ? n->n_holds : 0;
     b->targets = xcalloc(b->n_targets + 1, sizeof *b->targets);
-    for (size_t i = 0; i < b->n_targets; i++)
-        b->targets[i] = (struct target){
-            .break_op = b,
-            .token = b->token != 0 ? b->token : n->holds[i]->token,
-            .shown = here ? hold_json(b->gw, n->holds[i]) : BUF_INIT,
-        };
+    for (size_t i = 0; i < b->n_targets; i++) {
+        struct target *t = &b->targets[i];
+        t->break_op = b;
+        t->token = b->token != 0 ? b->token : n->holds[i]->token;
+        t->json_begin = b->broken.size;
+        if (here) {
+            json_open_object(&b->broken, NULL);
+            show_hold(&b->broken, b->gw, n->holds[i]);
+            json_close(&b->broken, '}');
+        }
+        t->json_end = b->broken.size;
+    }
     if (b->n_wanted == 0 && n != NULL)
         b->n_wanted = n->holds_total;
 }
