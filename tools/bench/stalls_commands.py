@@ -103,12 +103,13 @@ def _(client: Client, c: Any) -> Iterator[Call]:
         # A session's TTL is fixed, so this session is filled within the measurement.
         ttl_ms = client.site.scale.of(5000)
         c.session_id = wire.one(execute(c, [command("session-open", ttl_ms=ttl_ms, host="bench")])[0], 3)
-        execute(c, (body for some in batches(paths) for body in (keepalive, acquire(*some))), *codes, window=32)
+        execute(c, bodies, *codes, window=32)
         lib.wait_for("the session to expire", 60, lambda: not c.tokens(paths[0]), 0.1)
         execute(c, [keepalive], *codes)
 
     paths = [f"{client.name}/{i}" for i in share(client, 100_000)]
     keepalive = command("session-keepalive")
+    bodies = [body for some in batches(paths) for body in (keepalive, acquire(*some))]
     codes = ["ok"] if client.site.scale is LARGE else ["ok", "no_session"]  # A tiny TTL can end the session early.
     execute(c, [command("session-close")])
     yield lapse
