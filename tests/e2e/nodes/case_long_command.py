@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """A command that the leader or the followers apply for longer than the election timeout causes no election."""
-# seconds: 15
+# seconds: 20
 # sanitized: no
 from pathlib import Path
 
