@@ -131,7 +131,7 @@ static void dispatch(struct fuse_channel *c, struct bytes message)
     c->fs->current.unclaimed = head->unique;
     if (head->opcode == FUSE_POLL)
         c->fs->current.poll_number = ((const struct fuse_poll_in *)(head + 1))->kh;
-    fence_note_request(c->fs, (pid_t)head->pid);
+    fence_note_request(c->fs, (pid_t)head->pid, head->uid);
     lost_walk_on_request(c->fs, head);
     fuse_session_process_buf(c->session, &buf);
     /* libfuse itself replies to FUSE_INIT, to operations without a handler, and to interrupts. */

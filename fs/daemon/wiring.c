@@ -101,7 +101,7 @@ void fs_init(struct fs *fs,
     (void)uv_timer_init(loop, &fs->wake_timer); /* Never fails. */
     fs->wake_timer.data = fs;
     fs->loss = (struct loss_hooks){control_lock_lost, control_lease_lost, poll_wake, fence_change};
-    fs->fences = fence_state_new();
+    fs->fences = fence_state_new(fs);
     fs->grace.on_kill = job_signal_kill_overdue;
     fs->grace.on_session_end = lock_lost_grace_ended;
     signal_queue_init(&fs->signals, loop);
@@ -250,6 +250,7 @@ void fs_close(struct fs *fs)
 {
     fs->closed = true;
     lock_lost_close(fs);
+    fence_close(fs->fences);
     control_close(fs->control);
     inotify_close(fs->inotify_state);
     inotify_thread_close(fs->inotify_thread);

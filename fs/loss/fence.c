@@ -17,12 +17,14 @@
 #define LOSSES_MAX  1024u /* Recent losses that are remembered with their holders. */
 #define THREADS_MAX 1024u /* Blocked threads that are remembered. */
 #define SEARCH_MAX  1024u /* Lock owners that are examined to list the caller's locks. */
+#define TURN_STEPS  128u  /* Threads that the searches of /proc examine in one go. */
 #define UNRELATED   LINEAGE_MAX
 
 struct recent_loss {
     uint64_t unique; /* The ID of the newest FUSE request at the time. */
     struct process_id holder;
     uid_t uid;
+    struct blocked_search *search; /* Owned; NULL once the holder's blocked threads are known. */
 };
 
 struct blocked_thread {
@@ -39,6 +41,9 @@ struct fence_state {
     struct blocked_thread blocked[THREADS_MAX]; /* Oldest first. */
     unsigned n_blocked;
     bool has_unconfirmed;
+    unsigned n_searches;  /* Number of `losses` that have a search. */
+    unsigned loss_budget; /* Steps that remain for the searches that begin at `loss_ms`. */
+    uv_timer_t search_timer;
 };
 
 /* The caller of a change.  Its ancestors are read from /proc only if a lock may apply. */
@@ -52,22 +57,103 @@ struct caller {
 
 /* ---- Losses ---- */
 
-struct fence_state *fence_state_new(void)
+struct fence_state *fence_state_new(struct fs *fs)
 {
-    return xcalloc(1, sizeof(struct fence_state));
+    struct fence_state *s = xcalloc(1, sizeof *s);
+    (void)uv_timer_init(fs->loop, &s->search_timer); /* Never fails. */
+    s->search_timer.data = fs;
+    return s;
 }
+
+static void end_search(struct fence_state *s, struct recent_loss *loss)
+{
+    s->n_searches -= loss->search != NULL;
+    blocked_search_free(loss->search);
+    loss->search = NULL;
+}
+
+void fence_close(struct fence_state *s)
+{
+    for (unsigned i = 0; i < LOSSES_MAX; i++)
+        end_search(s, &s->losses[i]);
+    uv_close((uv_handle_t *)&s->search_timer, NULL);
+}
+
+struct searched_loss {
+    const struct fs *fs;
+    uint64_t unique;
+};
 
 static void note_blocked(void *arg, pid_t thread, bool awaits_reply)
 {
-    const struct fs *fs = arg;
-    struct fence_state *s = fs->fences;
+    const struct searched_loss *loss = arg;
+    struct fence_state *s = loss->fs->fences;
     /* Before the daemon serves, the request may be one that its predecessor has read. */
-    bool is_unconfirmed = awaits_reply && fs->channel != NULL;
+    bool is_unconfirmed = awaits_reply && loss->fs->channel != NULL;
     s->has_unconfirmed |= is_unconfirmed;
     if (s->n_blocked == THREADS_MAX)
         memmove(s->blocked, s->blocked + 1, --s->n_blocked * sizeof s->blocked[0]);
-    s->blocked[s->n_blocked++] =
-        (struct blocked_thread){thread, s->losses[0].unique, is_unconfirmed};
+    s->blocked[s->n_blocked++] = (struct blocked_thread){thread, loss->unique, is_unconfirmed};
+}
+
+static int served_fd(const struct fs *fs)
+{
+    return fs->channel != NULL ? fs->fuse_fd : -1;
+}
+
+static void continue_search(const struct fs *fs, struct recent_loss *loss, unsigned *budget)
+{
+    if (loss->search != NULL && blocked_search_step(loss->search, served_fd(fs), budget,
+                                                    &(struct searched_loss){fs, loss->unique}))
+        end_search(fs->fences, loss);
+}
+
+static void on_search_timer(uv_timer_t *timer)
+{
+    const struct fs *fs = timer->data;
+    unsigned budget = TURN_STEPS;
+    for (unsigned i = LOSSES_MAX; i-- > 0 && budget > 0;)
+        continue_search(fs, &fs->fences->losses[i], &budget);
+    if (fs->fences->n_searches == 0)
+        (void)uv_timer_stop(timer);
+}
+
+/* Find the blocked threads for the newest loss.  A small holder needs no further turn. */
+static void begin_search(const struct fs *fs)
+{
+    struct fence_state *s = fs->fences;
+    struct recent_loss *loss = &s->losses[0];
+    /* Without a request in progress, the kernel has locked no inode. */
+    if (fs->closed || loss->holder.pid == 0 ||
+        (fs->request_ids == NULL && !blocked_threads_has_unread(served_fd(fs))))
+        return;
+    for (unsigned i = 1; i < LOSSES_MAX && s->n_searches > 0; i++) {
+        if (s->losses[i].uid == loss->uid && process_equal(s->losses[i].holder, loss->holder))
+            end_search(s, &s->losses[i]); /* The new search finds the threads that remain. */
+    }
+    loss->search = blocked_search_new(loss->holder.pid, note_blocked);
+    s->n_searches += loss->search != NULL;
+    continue_search(fs, loss, &s->loss_budget);
+    if (s->n_searches > 0 && !uv_is_active((uv_handle_t *)&s->search_timer))
+        (void)uv_timer_start(&s->search_timer, on_search_timer, 1, 1);
+}
+
+/* A thread that a search has not reached yet may have been blocked until this request. */
+static void note_unsearched(struct fs *fs, pid_t thread, uid_t uid)
+{
+    const struct fence_state *s = fs->fences;
+    struct lineage lineage;
+    bool is_read = false;
+    for (const struct recent_loss *loss = s->losses; loss < s->losses + LOSSES_MAX; loss++) {
+        if (loss->search == NULL || loss->uid != uid ||
+            !blocked_search_exclude(loss->search, thread))
+            continue;
+        if (!is_read)
+            (void)process_identify(fs->processes, (uint32_t)thread, &lineage);
+        is_read = true;
+        if (lineage_contains(&lineage, loss->holder))
+            note_blocked(&(struct searched_loss){fs, loss->unique}, thread, false);
+    }
 }
 
 static void forget_blocked(struct fence_state *s, pid_t thread)
@@ -87,6 +173,8 @@ void fence_note_loss(const struct lock_owner *l, struct process_id holder)
     if (fs->current.unique > fs->newest_unique) /* The rate limit may be delaying that request. */
         fs->newest_unique = fs->current.unique;
     mount_record_note_loss(fs);
+    if (s->loss_ms != uv_now(fs->loop))
+        s->loss_budget = TURN_STEPS;
     /* A session loses many locks at once, for which one search of /proc per holder is enough. */
     if (s->loss_ms != uv_now(fs->loop) || s->losses[0].unique != fs->newest_unique)
         s->n_simultaneous = 0;
@@ -96,18 +184,20 @@ void fence_note_loss(const struct lock_owner *l, struct process_id holder)
     }
     if (s->losses[LOSSES_MAX - 1].unique > s->forgotten_unique)
         s->forgotten_unique = s->losses[LOSSES_MAX - 1].unique;
+    end_search(s, &s->losses[LOSSES_MAX - 1]);
     memmove(s->losses + 1, s->losses, (LOSSES_MAX - 1) * sizeof s->losses[0]);
-    s->losses[0] = (struct recent_loss){fs->newest_unique, holder, l->uid};
+    s->losses[0] = (struct recent_loss){fs->newest_unique, holder, l->uid, NULL};
     s->loss_ms = uv_now(fs->loop);
     s->n_simultaneous++;
-    blocked_threads_find(holder.pid, fs->channel != NULL ? fs->fuse_fd : -1,
-                         fs->request_ids != NULL, note_blocked, fs);
+    begin_search(fs);
 }
 
-void fence_note_request(struct fs *fs, pid_t thread)
+void fence_note_request(struct fs *fs, pid_t thread, uid_t uid)
 {
     struct fence_state *s = fs->fences;
     unsigned n = 0;
+    if (s->n_searches > 0)
+        note_unsearched(fs, thread, uid);
     if (!s->has_unconfirmed)
         return;
     s->has_unconfirmed = blocked_threads_has_unread(fs->fuse_fd);

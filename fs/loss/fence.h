@@ -8,7 +8,8 @@
  *
  * In the first two cases, a lost lock refuses every change.  In the third, it refuses only a call
  * that was in progress at the loss.  Such a call may still be waiting in the kernel, so the mount
- * notes which threads are blocked at that time.
+ * notes which threads are blocked at that time.  If that search takes several turns, it also notes
+ * each thread of the holder that sends a request meanwhile.
  *
  * The command lists the locks that are not known to be lost, and the lock table checks them.  It
  * also lists lost locks if only the lock table can tell whether they are on the changed file. */
@@ -17,8 +18,9 @@
 
 #include "fs/core/fuse_request.h"
 
-/* The caller frees the result with free(). */
-struct fence_state *fence_state_new(void);
+/* The caller frees the result with free(), after fence_close() and a turn of the loop. */
+struct fence_state *fence_state_new(struct fs *fs);
+void fence_close(struct fence_state *s);
 
 /* Account for the losses that the previous daemon saw.  Call after the locks are restored. */
 void fence_restored(struct fs *fs);
@@ -28,7 +30,7 @@ void fence_note_loss(const struct lock_owner *l, struct process_id holder);
 
 /* Record that the daemon has read a request of `thread`.  Once none is left to read, the other threads
  * that awaited a reply during a loss are known to have used another mount. */
-void fence_note_request(struct fs *fs, pid_t thread);
+void fence_note_request(struct fs *fs, pid_t thread, uid_t uid);
 
 /* Record that the calling thread has no change waiting in the kernel, because it makes this call. */
 void fence_note_call(fuse_req_t req);

@@ -62,17 +62,33 @@ const char *user_names_get(struct user_names *names, uint32_t uid)
 }
 
 /* The simulated kernel has no /proc in which to find waiting calls. */
-void blocked_threads_find(uint32_t holder,
-                          int fuse_fd,
-                          bool is_busy,
-                          void (*visit)(void *arg, pid_t thread, bool awaits_reply),
-                          void *arg)
+struct blocked_search *blocked_search_new(uint32_t holder,
+                                          void (*visit)(void *arg, pid_t thread, bool awaits_reply))
 {
     (void)holder;
-    (void)fuse_fd;
-    (void)is_busy;
     (void)visit;
+    return NULL;
+}
+
+void blocked_search_free(struct blocked_search *s)
+{
+    (void)s;
+}
+
+bool blocked_search_step(struct blocked_search *s, int fuse_fd, unsigned *budget, void *arg)
+{
+    (void)s;
+    (void)fuse_fd;
     (void)arg;
+    *budget = 0;
+    return true;
+}
+
+bool blocked_search_exclude(struct blocked_search *s, pid_t thread)
+{
+    (void)s;
+    (void)thread;
+    return false;
 }
 
 bool blocked_threads_has_unread(int fuse_fd)
