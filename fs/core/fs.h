@@ -184,9 +184,13 @@ struct fs {
     bool closed;           /* fs_close() was called: send nothing more to the kernel. */
     /* The embedded node of a standalone (`local`) mount has failed: all requests return EIO. */
     bool failed;
-    /* Process the FUSE requests that the kernel has already queued.  NULL while not mounted. */
-    void (*take_requests)(void *arg);
+    /* Process the FUSE requests that the kernel has already queued.  NULL while not mounted.
+     * @goal: 0 in the first call, which sets it to the end of those requests.
+     * Return: false if the turn's time is spent; call again with `goal` in a later turn. */
+    bool (*take_requests)(void *arg, uint64_t *goal);
     void *take_arg;
+    /* The leader's holder probes that wait for take_requests(), newest first. */
+    struct pending_probe *pending_probes;
     void (*on_wake)(void *arg); /* Called before a FUSE request is read. */
     bool locks_stay_local;      /* The kernel does not forward flock or fcntl requests. */
     void (*on_init)(void *arg); /* Called when the mount is usable and can survive a restart. */

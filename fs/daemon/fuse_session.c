@@ -10,6 +10,7 @@
 #include "fs/recovery/detached_calls.h"
 #include "fs/recovery/inflight.h"
 #include "fs/recovery/restore.h"
+#include "fs/sys/blocked_threads.h"
 #include "fs/sys/crash_context.h"
 #include "fs/sys/host.h"
 #include "fs/sys/mount_point.h"
@@ -182,18 +183,28 @@ static void process(struct fuse_channel *c, struct bytes message)
         c->fs->on_init(c->fs->arg);
 }
 
+static int read_request(struct fuse_channel *c, struct bytes *ret_message)
+{
+    int r = inflight_read(c->inflight, ret_message);
+    c->position += r == 0 ? 1 : TAKEN_MAX;
+    return r;
+}
+
 static void on_readable(uv_poll_t *poll, int status, int events)
 {
     struct fuse_channel *c = poll->data;
     struct bytes message;
-    (void)status; /* An error also makes the read fail. */
     (void)events;
     c->fs->on_wake(c->fs->arg);
+    if (status == 0 && c->fs->pending_probes != NULL) { /* An error makes the read below fail. */
+        holder_probe_resume(c->fs);
+        return; /* Reading the last request here would leave a probe without a further turn. */
+    }
     bool is_busy = c->n_turns - c->read_turn <= 1;
     c->read_turn = c->n_turns;
     uint64_t until_ns = now() + READING_NS;
     for (unsigned i = 0; i < MESSAGES_MAX && (i == 0 || now() < until_ns); i++) {
-        int r = inflight_read(c->inflight, &message);
+        int r = read_request(c, &message);
         if (r == -EAGAIN)
             return;
         if (r == 0)
@@ -213,15 +224,22 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     }
 }
 
-static void take_requests(void *arg)
+static bool take_requests(void *arg, uint64_t *goal)
 {
     struct fuse_channel *c = arg;
     struct bytes message;
-    /* on_readable() encounters and handles any read error later. */
-    for (unsigned i = 0; i < TAKEN_MAX && !fuse_session_exited(c->session) &&
-                         inflight_read(c->inflight, &message) == 0;
-         i++)
-        process(c, message);
+    uint64_t from_ns = now() - c->taking_ns;
+    if (*goal == 0)
+        *goal = c->position + TAKEN_MAX;
+    while (c->position < *goal && !fuse_session_exited(c->session)) {
+        if (c->taking_ns >= READING_NS)
+            return !blocked_threads_has_unread(c->fd);
+        /* on_readable() encounters and handles any read error later. */
+        if (read_request(c, &message) == 0)
+            process(c, message);
+        c->taking_ns = now() - from_ns;
+    }
+    return true;
 }
 
 void fuse_channel_settle(struct fuse_channel *c)
@@ -234,6 +252,7 @@ static void before_wait(uv_prepare_t *handle)
 {
     struct fuse_channel *c = handle->data;
     c->n_turns++;
+    c->taking_ns = 0;
     check_state(c);
     cached_size_flush(&c->fs->sizes);
     fuse_channel_settle(c);

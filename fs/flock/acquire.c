@@ -391,7 +391,7 @@ void lock_request_retry(struct lock_request *r)
     lock_request_send_step(r, upgrades ? STEP_TRY_UPGRADE : STEP_ACQUIRE);
 }
 
-/* Retry a request once if the conflicting hold may belong to a closed file.
+/* Retry a request if the conflicting hold may belong to a closed file.
  * Return: false if the conflict stands. */
 static bool retry_conflict(struct lock_request *r, const Hf__Result *result)
 {
@@ -401,6 +401,10 @@ static bool retry_conflict(struct lock_request *r, const Hf__Result *result)
     /* No local release ends another client's hold, and a retry would probe that client again. */
     if (f == NULL && holder.size > 0 && !owner_is_of(&lock_request_fs(r)->namer, holder))
         return false;
+    if (r->unread_goal != 0 && !is_orphan(r)) { /* The mount reads on during the round trip. */
+        lock_request_retry(r);
+        return true;
+    }
     f = f != NULL ? f : r->lock_owner->file;
     bool is_closed = result->holder_deadline_ns == 0 && lock_owner_is_closed(f->fs, holder);
     if (is_orphan(r) || r->retried || (LIST_EMPTY(&f->releases) && !is_closed))
@@ -541,12 +545,15 @@ static void on_response(void *arg, const struct client_result *result)
     struct lock_request *r = arg;
     uint32_t code = result->status == 0 ? result->result->code : LOCK_INVALID;
     bool locks = r->step == STEP_TRY_UPGRADE || r->step == STEP_ACQUIRE;
+    bool has_unread = false;
     struct fs *fs = lock_request_fs(r);
     quota_log(fs, result);
     /* The conflicting lock may be a local one whose RELEASE is waiting in the kernel. */
     if (code == LOCK_CONFLICT && !fs->closed && fs->take_requests != NULL &&
         owner_is_of(&fs->namer, pack_bytes(result->result->holder)))
-        fs->take_requests(fs->take_arg);
+        has_unread = !fs->take_requests(fs->take_arg, &r->unread_goal);
+    if (!has_unread)
+        r->unread_goal = 0;
     r->sent = false;
     if (code == LOCK_TIMEOUT) { /* Only take_lease() limits a wait. */
         r->lease_handling = LEASE_IGNORED;

@@ -6,8 +6,20 @@
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
+#include <stdlib.h>
+
 /* Timeout for sending the response to a probe. The leader has stopped waiting by then. */
 #define RESPONSE_TIMEOUT_MS 200u
+
+/* The leader has a limited number of probes in flight, and each waits for a limited number of
+ * requests. */
+struct pending_probe {
+    struct pending_probe *next;
+    uint64_t goal; /* See fs.take_requests. */
+    uint32_t kind;
+    char *path;
+    char *owner;
+};
 
 static void on_response(void *arg, const struct client_result *result)
 {
@@ -15,23 +27,53 @@ static void on_response(void *arg, const struct client_result *result)
     (void)result; /* The leader proceeds even without a response. */
 }
 
-void holder_probe_respond(struct fs *fs, const Hf__Event *event)
+static void respond(struct fs *fs, const struct pending_probe *p)
 {
     struct send_options options = {.timeout_ms = RESPONSE_TIMEOUT_MS, .is_upkeep = true};
     Hf__Command command = HF__COMMAND__INIT;
-    ProtobufCBinaryData path = event->path;
-    if (fs->closed || fs->take_requests == NULL)
-        return;
-    fs->take_requests(fs->take_arg); /* RELEASE is queued before close(2) returns. */
+    ProtobufCBinaryData path = pack_binary(bytes_str(p->path));
     /* Respond with a renewal if the lock owner still exists, and with a release otherwise. Never
      * release for an existing owner, even an idle one: the release could hit the owner's next
      * lock. */
-    command.op = lock_owner_with_text(fs, pack_bytes(event->owner)) != NULL ? LOCK_OP_RENEW
-                                                                            : LOCK_OP_RELEASE;
+    command.op =
+        lock_owner_with_text(fs, bytes_str(p->owner)) != NULL ? LOCK_OP_RENEW : LOCK_OP_RELEASE;
     command.paths = &path;
     command.n_paths = 1;
-    command.owner = event->owner;
-    command.kind = event->kind;
+    command.owner = pack_binary(bytes_str(p->owner));
+    command.kind = p->kind;
     /* Best effort: the leader proceeds even without a response. */
     (void)cluster_send(fs, &command, options, on_response, NULL, NULL);
+}
+
+/* Respond to the probe at `*at` and remove it.  Return: false if it must wait for a later turn. */
+static bool finish(struct fs *fs, struct pending_probe **at)
+{
+    struct pending_probe *p = *at;
+    if (!fs->closed && fs->take_requests != NULL) {
+        if (!fs->take_requests(fs->take_arg, &p->goal)) /* close(2) queues RELEASE. */
+            return false;
+        respond(fs, p);
+    }
+    *at = p->next;
+    free(p->path);
+    free(p->owner);
+    free(p);
+    return true;
+}
+
+void holder_probe_respond(struct fs *fs, const Hf__Event *event)
+{
+    struct pending_probe *p = xmalloc(sizeof *p);
+    *p = (struct pending_probe){fs->pending_probes, 0, event->kind, pack_text(event->path),
+                                pack_text(event->owner)};
+    fs->pending_probes = p;
+    (void)finish(fs, &fs->pending_probes);
+}
+
+void holder_probe_resume(struct fs *fs)
+{
+    for (struct pending_probe **at = &fs->pending_probes; *at != NULL;) {
+        if (!finish(fs, at))
+            at = &(*at)->next;
+    }
 }

@@ -367,5 +367,6 @@ static void on_close(struct lock_request *r)
 void flock_close(struct fs *fs)
 {
     visit_all(fs, on_close);
+    holder_probe_resume(fs);
     uv_close((uv_handle_t *)&fs->wake_timer, NULL);
 }

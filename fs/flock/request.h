@@ -86,6 +86,9 @@ void flock_drop_covered(struct lock_owner *l);
  * been sent yet. */
 void holder_probe_respond(struct fs *fs, const Hf__Event *event);
 
+/* Continue with the probes that wait for unread FUSE requests.  After fs_close(), drop them. */
+void holder_probe_resume(struct fs *fs);
+
 /* Start the requests on `f` (may be NULL) that waited for a rename to finish. */
 void flock_resume_after_rename(struct lock_file *f);
 

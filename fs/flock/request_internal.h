@@ -57,6 +57,8 @@ struct lock_request {
     enum orphan_state orphan; /* Only lock_request_set_orphan() assigns it. */
     /* The request was already retried after a conflict or deadlock, which happens only once. */
     bool retried;
+    /* Nonzero after a conflict while the holder's RELEASE may be unread (fs.take_requests). */
+    uint64_t unread_goal;
     /* The owner may hold the range without the program's knowledge: through an earlier command, one
      * of the previous daemon, or a rollback that has left the range to this request. */
     bool may_hold;

@@ -15,8 +15,8 @@ bool blocked_threads_has_unread(int fuse_fd);
 struct blocked_search;
 
 /* `visit` receives each thread that is found, and whether it may have an unread request. */
-struct blocked_search *blocked_search_new(uint32_t holder,
-                                          void (*visit)(void *arg, pid_t thread, bool awaits_reply));
+struct blocked_search *
+blocked_search_new(uint32_t holder, void (*visit)(void *arg, pid_t thread, bool awaits_reply));
 
 /* Accepts NULL. */
 void blocked_search_free(struct blocked_search *s);

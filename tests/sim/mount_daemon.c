@@ -37,11 +37,13 @@ void daemon_read(void *arg)
 }
 
 /* struct fs.take_requests */
-static void take_requests(void *arg)
+static bool take_requests(void *arg, uint64_t *goal)
 {
     struct mount *m = arg;
+    *goal = 1;
     kernel_hurry(&m->kernel, UINT64_MAX);
     daemon_read(m);
+    return true;
 }
 
 /* Called at the end of a loop iteration, and before a write to a node. */

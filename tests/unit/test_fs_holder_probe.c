@@ -31,34 +31,55 @@ int cluster_send(struct fs *fs,
     return 0;
 }
 
-static void take_requests(void *arg)
+/* Process one request in each turn.  The last one is the holder's RELEASE. */
+static bool take_requests(void *arg, uint64_t *goal)
 {
-    const bool *is_close_queued = arg;
-    if (*is_close_queued)
+    unsigned *n_queued = arg;
+    *goal = 1;
+    if (*n_queued > 0 && --*n_queued == 0)
         holder = NULL;
+    return *n_queued == 0;
 }
 
 /* ---- Tests ---- */
 
 static void lock_is_released_if_its_close_is_still_queued_in_the_kernel(void **state)
 {
-    static bool is_close_queued;
+    static unsigned n_queued;
     static struct lock_owner owner;
-    static struct fs fs = {.take_requests = take_requests, .take_arg = &is_close_queued};
+    static struct fs fs = {.take_requests = take_requests, .take_arg = &n_queued};
     const Hf__Event probe = HF__EVENT__INIT;
     (void)state;
     holder = &owner;
     holder_probe_respond(&fs, &probe);
     assert_int_equal(sent_op, LOCK_OP_RENEW);
-    is_close_queued = true;
+    n_queued = 1;
     holder_probe_respond(&fs, &probe);
     assert_int_equal(sent_op, LOCK_OP_RELEASE);
+}
+
+static void response_waits_for_the_turn_that_reads_the_close(void **state)
+{
+    static unsigned n_queued = 3;
+    static struct lock_owner owner;
+    static struct fs fs = {.take_requests = take_requests, .take_arg = &n_queued};
+    const Hf__Event probe = HF__EVENT__INIT;
+    (void)state;
+    holder = &owner;
+    sent_op = 0;
+    holder_probe_respond(&fs, &probe);
+    holder_probe_resume(&fs);
+    assert_int_equal(sent_op, 0);
+    holder_probe_resume(&fs);
+    assert_int_equal(sent_op, LOCK_OP_RELEASE);
+    assert_null(fs.pending_probes);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(lock_is_released_if_its_close_is_still_queued_in_the_kernel),
+        cmocka_unit_test(response_waits_for_the_turn_that_reads_the_close),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
