@@ -185,6 +185,7 @@ endforeach
 
 # fs
 foreach name : [
+  'fs_blocked_threads',
   'fs_byte_ranges',
   'fs_events',
   'fs_fuse_stats',
