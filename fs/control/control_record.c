@@ -14,6 +14,10 @@
  * further behind gets an "event=gap" line. */
 #define LAST_BYTES 8192u
 
+/* The list of sessions can exceed a record, which would prevent every later restart.  A text that
+ * does not fit is not saved, and the next daemon generates it again. */
+#define TEXT_BYTES_MAX (RECORD_BYTES_MAX - 4096u)
+
 /* ---- Saving ---- */
 
 static void pack_view(const struct saved *s, struct buf *out)
@@ -38,8 +42,10 @@ static void pack_handle(const struct saved *s, struct buf *out)
     m.number = h->number;
     m.file = h->file;
     m.path = pack_binary(bytes_str(h->path != NULL ? h->path : ""));
-    m.text = pack_binary(bytes_of(h->text.data, h->text.size));
-    m.has_text = h->has_text;
+    if (h->text.size <= TEXT_BYTES_MAX) {
+        m.text = pack_binary(bytes_of(h->text.data, h->text.size));
+        m.has_text = h->has_text;
+    }
     m.next = h->reader.next;
     m.shift = h->reader.shift;
     m.mid_line = h->reader.mid_line;
@@ -47,8 +53,8 @@ static void pack_handle(const struct saved *s, struct buf *out)
     m.gap_at = h->reader.gap_at;
     m.poll = h->poll_number;
     m.node = h->node;
-    m.snapshot =
-        pack_binary(report_snapshot_text(control_handle_saves_text(h) ? h->snapshot : NULL));
+    if (control_handle_saves_text(h) && h->snapshot->text.size <= TEXT_BYTES_MAX - m.text.len)
+        m.snapshot = pack_binary(report_snapshot_text(h->snapshot));
     pack_add(out, &m.base);
 }
 
