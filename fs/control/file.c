@@ -91,6 +91,8 @@ void control_open_done(fuse_req_t req, struct control_handle *h, const struct bu
     h->open_request = req;
     (void)request_id_keep(req);
     h->open_error = error; /* Programs expect a failed query to fail read(2), not open(2). */
+    if (error != 0) /* A restored handle can be the one that saves the other readers' text. */
+        control_handle_detach(h);
     if (error == 0 || snapshot->n_readers == 0) {
         control_handle_attach(h, snapshot);
         /* With a cached size of 0, sendfile would send no READ and report an empty file. */

@@ -46,6 +46,17 @@ def test_shared_text_survives_a_crash_after_its_newest_reader_has_closed(m):
             assert b"\nrestarts=0\n" in by_sendfile(fd)
 
 
+def test_older_reader_keeps_the_shared_text_through_several_crashes(m):
+    path = control(m, "status")
+    with opened(path) as older:
+        with opened(path):
+            restarts = number_in(path, "restarts")
+            kill(m)
+            kill(m)
+        kill(m)
+        assert f"\nrestarts={restarts}\n".encode() in by_sendfile(older)
+
+
 def test_poller_is_woken_once_until_it_polls_again(m):
     def n_writes():
         return number_in(f"/proc/{m.daemon()}/io", "syscw")
