@@ -444,7 +444,7 @@ static void set_path(struct inode_table *t, struct inode *i, const char *path)
 {
     char *old = i->path; /* `path` may point into this string. */
     if (inode_has_path(i))
-        vacate(t, old);
+        HASH_DELETE(hh_path, t->by_path, i);
     i->path = xstrdup(path);
     if (i->kind != INODE_HOLD || i->is_provisional_dir)
         occupy(t, i);
@@ -494,11 +494,16 @@ static void move_descendants(struct inode_table *t, const struct inode *top, con
     }
     if (n > 1)
         qsort(list, n, sizeof *list, serial_order);
+    struct buf moved = BUF_INIT;
+    size_t to_size = strlen(to);
+    buf_add(&moved, to, to_size);
     for (size_t k = 0; k < n; k++) {
-        char *moved = xasprintf("%s%s", to, list[k].inode->path + size);
-        set_path(t, list[k].inode, moved);
-        free(moved);
+        const char *rest = list[k].inode->path + size;
+        moved.size = to_size;
+        buf_add(&moved, rest, strlen(rest) + 1);
+        set_path(t, list[k].inode, (const char *)moved.data);
     }
+    buf_deinit(&moved);
     free(list);
 }
 
