@@ -579,9 +579,9 @@ def events(u: User) -> Iterator[Call]:
     yield call
 
 
-def row(name: str, covers: str, steps: Steps, options: str = "") -> Row:
+def row(name: str, covers: str, steps: Steps, options: str = "", limit: str = "") -> Row:
     prefix = f"{options} mount" if options else "mount"
-    return user_row(f"{prefix}: {name}", (f"fuse:{member}" for member in covers.split()), steps, options)
+    return user_row(f"{prefix}: {name}", (f"fuse:{member}" for member in covers.split()), steps, options, limit)
 
 
 def n_wide(site: Site) -> int:
@@ -615,7 +615,7 @@ ROWS = [
     row("close a file with 10,000 ranges", "setlk flush", close_ranges),
     row("close 10,000 owners of one lock", "setlk release", close_shared),
     row("unlink a name with 10,000 holders", "unlink", unlink_shared),
-    row("grant a lock to 10,000 waiters", "flock", grant_waiters(is_lease=False)),
+    row("grant a lock to 10,000 waiters", "flock", grant_waiters(is_lease=False), limit="waiters per cluster"),
     row("grant a lock on a lease to 10,000 waiters", "flock", grant_waiters(is_lease=True)),
     row("kill 10,000 waiters", "flock", kill_waiters),
     row("close a lock that 1,000 children may have", "flush", close_with_children),
