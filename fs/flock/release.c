@@ -12,6 +12,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#define RELEASE_BATCH 256u /* Locks that flock_release_batch() releases in one turn. */
+
 static void retry_all(struct lock_file *f)
 {
     struct lock_request *r;
@@ -229,29 +231,62 @@ static bool holds_alike(const struct lock_owner *a, const struct lock_owner *b)
            a->by_path == b->by_path && target_same_name(lock_owner_target(a), lock_owner_target(b));
 }
 
+struct owner_array {
+    struct lock_owner **owners; /* Referenced, because releasing one owner can drop another. */
+    size_t n;
+};
+
+/* Return at most `n_max` other owners of the caller that hold like `first`. */
+static struct owner_array
+find_alike(const struct lock_owner *first, uid_t uid, const struct lineage *caller, size_t n_max)
+{
+    struct owner_array found = {0};
+    size_t n_alloc = 0;
+    FOREACH_OWNER(l, first->handle != NULL ? first->file : NULL) {
+        if (found.n == n_max)
+            break;
+        if (l == first || !holds_alike(l, first) || !lock_owner_authorized(l, uid, caller))
+            continue;
+        found.owners = xgrow(found.owners, found.n, &n_alloc, sizeof(struct lock_owner *));
+        found.owners[found.n++] = l;
+        lock_owner_ref(l);
+    }
+    return found;
+}
+
+/* Release the first `n` owners of an array, and free it. */
+static void release_found(struct owner_array found, size_t n, bool unlinks)
+{
+    for (size_t i = 0; i < found.n; i++) {
+        struct lock_owner *l = found.owners[i];
+        if (i < n && unlinks && lock_owner_holds(l))
+            name_lock_unlink(l);
+        if (i < n && lock_owner_holds(l))
+            flock_release_owner(l);
+        lock_owner_unref(l);
+    }
+    free(found.owners);
+}
+
 void flock_release_alike(struct lock_owner *first,
                          uid_t uid,
                          const struct lineage *caller,
                          bool unlinks)
 {
-    struct lock_owner **list = NULL;
-    size_t n = 0, n_alloc = 0;
-    FOREACH_OWNER(l, first->handle != NULL ? first->file : NULL) {
-        if (l == first || !holds_alike(l, first) || !lock_owner_authorized(l, uid, caller))
-            continue;
-        list = xgrow(list, n, &n_alloc, sizeof(struct lock_owner *));
-        list[n++] = l;
-        lock_owner_ref(l); /* Releasing one owner can drop another. */
-    }
+    struct owner_array found = find_alike(first, uid, caller, SIZE_MAX);
     if (unlinks)
         name_lock_unlink(first);
     flock_release_owner(first);
-    for (size_t i = 0; i < n; i++) {
-        if (unlinks && lock_owner_holds(list[i]))
-            name_lock_unlink(list[i]);
-        if (lock_owner_holds(list[i]))
-            flock_release_owner(list[i]);
-        lock_owner_unref(list[i]);
-    }
-    free(list);
+    release_found(found, found.n, unlinks);
+}
+
+bool flock_release_batch(const struct lock_owner *kept,
+                         uid_t uid,
+                         const struct lineage *caller,
+                         bool unlinks)
+{
+    struct owner_array found = find_alike(kept, uid, caller, RELEASE_BATCH);
+    bool is_full = found.n == RELEASE_BATCH;
+    release_found(found, is_full ? found.n : 0, unlinks);
+    return is_full;
 }

@@ -68,6 +68,13 @@ void flock_release_alike(struct lock_owner *first,
                          const struct lineage *caller,
                          bool unlinks);
 
+/* If the caller has too many such locks for one turn, release some of them, but not `kept`.
+ * Return: false if nothing was released. */
+bool flock_release_batch(const struct lock_owner *kept,
+                         uid_t uid,
+                         const struct lineage *caller,
+                         bool unlinks);
+
 /* Track and resend a release that the previous daemon left in flight.
  * @path: the command's only path. */
 void flock_restore_release(struct fs *fs, const char *path, const Hf__Command *command);

@@ -446,14 +446,36 @@ static void lease_change_by_handle(struct lease_change *a, struct lease *h)
     lease_change_send(a);
 }
 
+static void lease_change_release_lock_owner(struct lease_change *a);
+
+static void on_batch_released(void *arg, const struct client_reply *reply)
+{
+    struct lease_change *a = arg;
+    (void)reply; /* The release continues without a connection, too. */
+    if (!a->request.fs->closed && lock_owner_holds(a->lock_owner) && !a->lock_owner->lost)
+        lease_change_release_lock_owner(a);
+    else
+        lease_change_done(a, ETIMEDOUT); /* Any other error would deny the effect so far. */
+}
+
 /* Release the caller's flock and fcntl locks on a name. As after a local unlink(2), the name is
- * free even while the old file is open. */
+ * free even while the old file is open.
+ *
+ * Many locks are released in batches, with a round trip after each.  `a->lock_owner` comes last, so
+ * a replayed request finds a lock of the caller and continues. */
 static void lease_change_release_lock_owner(struct lease_change *a)
 {
     struct lock_owner *other, *l = a->lock_owner,
                               *holder = l->covered_by != NULL ? l->covered_by : l;
     a->unlocks = true;
     uid_t uid = a->request.caller.uid;
+    if (flock_release_batch(l, uid, &a->lineage, a->command.unlinks)) {
+        Hf__Query query = HF__QUERY__INIT;
+        query.what = HF__QUERY__WHAT__STATUS;
+        fuse_request_commit(&a->request, NULL);
+        cluster_query(&a->request, &query, on_batch_released);
+        return;
+    }
     lock_owner_ref(holder);
     lock_owner_ref(holder);
 
