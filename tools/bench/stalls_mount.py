@@ -612,7 +612,7 @@ ROWS = [
     row("rename a directory with 10,000 open files", "rename", rename_open_names),
     row("rename a directory with 1,024 leases", "rename", rename_leases),
     row("close 10,000 locked files", "flock release", close_flocks),
-    row("close a file with 10,000 ranges", "setlk flush", close_ranges),
+    row("close a file with 10,000 ranges", "setlk flush", close_ranges, limit="`quota session_holds`"),
     row("close 10,000 owners of one lock", "setlk release", close_shared),
     row("unlink a name with 10,000 holders", "unlink", unlink_shared),
     row("grant a lock to 10,000 waiters", "flock", grant_waiters(is_lease=False), limit="waiters per cluster"),
