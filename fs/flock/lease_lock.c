@@ -6,7 +6,7 @@
 #include <errno.h>
 
 /* Waiters that one turn of the event loop starts.  Each may examine all owners of its lease. */
-#define WAKES_MAX 16u
+#define WAKES_MAX 4u
 
 bool lease_lock_is_lost(const struct handle *h)
 {
