@@ -31,7 +31,6 @@ fs_pure_sources = files(
   'control/event_log.c',
   'core/fuse_stats.c',
   'sys/lineage.c',
-  'sys/process_tree.c',
   'sys/signaled.c',
   'sys/crash_context.c',
   'sys/open_beneath.c',

@@ -1,5 +1,7 @@
 #include "fs/config/mount_helper.h"
 
+#include "raftstore/base/proc.h"
+
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,18 +35,9 @@ bool mount_helper_args_match(int argc, char *const *argv, bool strict)
 /* Read the file or symlink /proc/PPID/`what` as a string.  Return: its length; 0 on failure. */
 static size_t read_parent(const char *what, bool is_link, char *ret, size_t size)
 {
-    char path[64];
-    (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)getppid(), what);
-    ssize_t n;
-    if (is_link) {
-        n = readlink(path, ret, size - 1);
-    } else {
-        int fd = open(path, O_RDONLY | O_CLOEXEC);
-        n = fd >= 0 ? read(fd, ret, size - 1) : -1;
-        if (fd >= 0)
-            (void)close(fd);
-    }
-    ret[n > 0 ? n : 0] = '\0';
+    uint32_t parent = (uint32_t)getppid();
+    ret[0] = '\0';
+    ssize_t n = parent == 0 ? 0 : (is_link ? proc_read_link : proc_read)(parent, what, ret, size);
     return n > 0 ? (size_t)n : 0;
 }
 

@@ -3,6 +3,7 @@
 #include "fs/core/fs.h"
 #include "fs/sys/signaled.h"
 #include "raftstore/base/clock.h"
+#include "raftstore/base/proc.h"
 #include "raftstore/base/version.h"
 #include "raftstore/wire/pack.h"
 
@@ -87,16 +88,7 @@ void mount_record_set_notifier(struct fs *fs, pid_t thread_id)
  * process that has reused its ID. */
 static bool is_killed(pid_t thread_id)
 {
-    char path[32], text[4096];
-    (void)snprintf(path, sizeof path, "/proc/%d/status", (int)thread_id);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd >= 0 ? read(fd, text, sizeof text - 1) : -1;
-    if (fd >= 0)
-        (void)close(fd);
-    text[n > 0 ? n : 0] = '\0';
-    const char *pending = strstr(text, "\nSigPnd:");
-    return pending != NULL &&
-           (strtoull(pending + strlen("\nSigPnd:"), NULL, 16) >> (SIGKILL - 1) & 1) != 0;
+    return (proc_status_number((uint32_t)thread_id, "SigPnd", 16, 0) >> (SIGKILL - 1) & 1) != 0;
 }
 
 bool mount_record_had_notifier(const struct fs *fs, pid_t thread_id)

@@ -9,8 +9,8 @@
 #include "fs/file/open_line.h"
 #include "fs/file/referent.h"
 #include "fs/file/tree_lock.h"
-#include "fs/sys/process_tree.h"
 #include "raftstore/base/buf.h"
+#include "raftstore/base/process_tree.h"
 
 /* Progress of a descriptor's first pass through the file (fs/watch/poller.h).  The values are
  * saved. */

@@ -1,6 +1,7 @@
 #include "fs/supervisor/daemon_link.h"
 
 #include "raftstore/base/log.h"
+#include "raftstore/base/proc.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -81,8 +82,7 @@ static bool is_stopped(const struct daemon_link *l)
     if (n <= 0)
         return false;
     text[n] = '\0';
-    const char *end = strrchr(text, ')');
-    return end != NULL && strncmp(end, ") T", 3) == 0;
+    return proc_stat_field(text, PROC_STAT_STATE)[0] == 'T';
 }
 
 bool daemon_link_follow(struct daemon_link *l, uint64_t now_ms)

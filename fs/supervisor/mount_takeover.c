@@ -3,6 +3,7 @@
 #include "fs/sys/host.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
+#include "raftstore/base/proc.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -119,7 +120,7 @@ bool mount_takeover_is_done(int requester_fd)
  * Return: a pidfd, or a negative errno. */
 static int find_supervisor(const char *dir)
 {
-    char text[4096], name[32], comm[32] = "";
+    char text[4096], comm[32];
     char *path = xasprintf("%s/.holdfast/status", dir);
     int fd = open(path, O_RDONLY | O_CLOEXEC), error = errno;
     ssize_t n = fd >= 0 ? read(fd, text, sizeof text - 1) : -1;
@@ -133,11 +134,7 @@ static int find_supervisor(const char *dir)
     if (pid <= 0)
         return -ESRCH;
     int pid_fd = (int)syscall(SYS_pidfd_open, (pid_t)pid, 0);
-    (void)snprintf(name, sizeof name, "/proc/%ld/comm", pid);
-    fd = open(name, O_RDONLY | O_CLOEXEC);
-    n = fd >= 0 ? read(fd, comm, sizeof comm - 1) : -1;
-    if (fd >= 0)
-        (void)close(fd);
+    n = proc_read((uint32_t)pid, "comm", comm, sizeof comm);
     /* A pid from another PID namespace may refer to an unrelated process. */
     if (pid_fd >= 0 && (n <= 0 || strcmp(comm, "mount.holdfast\n") != 0)) {
         (void)close(pid_fd);

@@ -10,6 +10,7 @@
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/notify.h"
+#include "raftstore/base/proc.h"
 #include "raftstore/client/resume.h"
 
 #include <errno.h>
@@ -467,16 +468,9 @@ static bool reap(struct supervisor *k, bool patient, int *ret_status)
  * Return: the wait status, or 0 if it is unknown. */
 static int read_status(pid_t pid)
 {
-    char path[32], text[1024];
-    (void)snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd >= 0 ? read(fd, text, sizeof text - 1) : -1;
-    close_fd(&fd);
-    if (n <= 0)
-        return 0;
-    text[n] = '\0';
-    const char *last = strrchr(text, ' '); /* The last field is exit_code; see proc(5). */
-    return last != NULL ? (int)strtol(last, NULL, 10) : 0;
+    char text[PROC_STAT_BYTES];
+    (void)proc_read((uint32_t)pid, "stat", text, sizeof text);
+    return (int)proc_stat_number(text, PROC_STAT_EXIT_CODE);
 }
 
 /* Count a daemon's death, and return whether the supervisor must stop restarting. */

@@ -1,6 +1,7 @@
 #include "fs/supervisor/watchdog.h"
 
 #include "raftstore/base/clock.h"
+#include "raftstore/base/proc.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -15,25 +16,16 @@ struct thread_sample {
 
 static struct thread_sample sample_main_thread(pid_t pid)
 {
-    struct thread_sample unknown = {.state = '?'};
-    char path[64], text[1024], state;
-    unsigned long long user, system;
-    int parent;
-    (void)snprintf(path, sizeof path, "/proc/%d/task/%d/stat", (int)pid, (int)pid);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return unknown;
-    ssize_t n = read(fd, text, sizeof text - 1);
-    (void)close(fd);
-    text[n > 0 ? n : 0] = '\0';
-    const char *fields = strrchr(text, ')');
-    /* NOLINTNEXTLINE(cert-err34-c): the kernel wrote the numbers. */
-    if (fields == NULL || sscanf(fields, ") %c %d %*s %*s %*s %*s %*s %*s %*s %*s %*s %llu %llu",
-                                 &state, &parent, &user, &system) != 4)
-        return unknown;
-    if (parent != getpid()) /* This /proc belongs to another PID namespace. */
-        return unknown;
-    return (struct thread_sample){state, (user + system) * 1000 / (uint64_t)sysconf(_SC_CLK_TCK)};
+    char name[32], text[PROC_STAT_BYTES];
+    (void)snprintf(name, sizeof name, "task/%d/stat", (int)pid);
+    (void)proc_read((uint32_t)pid, name, text, sizeof text);
+    /* The parent differs if this /proc belongs to another PID namespace. */
+    if (proc_stat_number(text, PROC_STAT_PARENT) != (uint64_t)getpid())
+        return (struct thread_sample){.state = '?'};
+    uint64_t ticks = proc_stat_number(text, PROC_STAT_USER_TICKS) +
+                     proc_stat_number(text, PROC_STAT_SYSTEM_TICKS);
+    return (struct thread_sample){proc_stat_field(text, PROC_STAT_STATE)[0],
+                                  ticks * 1000 / (uint64_t)sysconf(_SC_CLK_TCK)};
 }
 
 uint64_t watchdog_timeout_ms(uint64_t deadline_boot_ns, uint64_t now_boot_ns)

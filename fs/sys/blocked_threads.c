@@ -1,7 +1,7 @@
 #include "fs/sys/blocked_threads.h"
 
-#include "fs/sys/process_tree.h"
 #include "raftstore/base/buf.h"
+#include "raftstore/base/process_tree.h"
 
 #include <dirent.h>
 #include <fcntl.h>

@@ -2,6 +2,7 @@
 
 #include "fs/sys/open_files.h"
 #include "raftstore/base/buf.h"
+#include "raftstore/base/proc.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -29,30 +30,20 @@ uint64_t descriptors_device_of(const char *dir)
     return makedev(st.stx_dev_major, st.stx_dev_minor);
 }
 
-static uint64_t field(const char *text, const char *key, int base)
-{
-    const char *found = strstr(text, key);
-    return found != NULL ? strtoull(found + strlen(key), NULL, base) : 0;
-}
-
 /* Return: 0, or a negative errno. */
 static int read_descriptor(uint32_t pid, uint32_t number, struct descriptor *ret)
 {
     char path[64], text[128];
     struct statx st;
-    (void)snprintf(path, sizeof path, "/proc/%u/fdinfo/%u", pid, number);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return -errno;
-    ssize_t n = read(fd, text, sizeof text - 1);
-    (void)close(fd);
+    (void)snprintf(path, sizeof path, "fdinfo/%u", number);
+    ssize_t n = proc_read(pid, path, text, sizeof text);
     if (n <= 0)
-        return -ENOENT;
-    text[n] = '\0';
-    *ret = (struct descriptor){field(text, "\nino:", 10), number,
-                               (uint32_t)field(text, "\nmnt_id:", 10),
-                               (uint32_t)field(text, "\nflags:", 8) & O_ACCMODE};
-    if (strstr(text, "\nino:") != NULL)
+        return n < 0 ? (int)n : -ENOENT;
+    const char *ino = proc_value(text, "ino");
+    *ret = (struct descriptor){strtoull(ino, NULL, 10), number,
+                               (uint32_t)strtoul(proc_value(text, "mnt_id"), NULL, 10),
+                               (uint32_t)strtoul(proc_value(text, "flags"), NULL, 8) & O_ACCMODE};
+    if (ino[0] != '\0')
         return 0;
     /* Linux before 5.14 lacks that line, and does not lock the link. */
     (void)snprintf(path, sizeof path, "/proc/%u/fd/%u", pid, number);
@@ -71,9 +62,7 @@ static int compare(const void *a, const void *b)
 static void read_all(struct descriptors *d)
 {
     struct id_list numbers = {0};
-    errno = 0;
-    process_list_entries(d->pid, "fdinfo", SIZE_MAX, &numbers);
-    bool is_denied = errno == EACCES;
+    bool is_denied = process_list_entries(d->pid, "fdinfo", SIZE_MAX, &numbers) == -EACCES;
     d->list = xcalloc(numbers.n + 1, sizeof d->list[0]);
     for (size_t i = 0; i < numbers.n; i++) {
         int r = read_descriptor(d->pid, numbers.ids[i], &d->list[d->n]);
@@ -90,16 +79,14 @@ static void read_all(struct descriptors *d)
  * cluster.  A detached mount is not listed, and counts as this one. */
 static bool is_other_mount(uint32_t pid, uint32_t mount_id, uint64_t device)
 {
-    char path[64];
     unsigned id = 0, major_number = 0, minor_number = 0;
     bool found = false;
-    (void)snprintf(path, sizeof path, "/proc/%u/mountinfo", pid);
-    FILE *f = device != 0 ? fopen(path, "re") : NULL;
+    FILE *f = device != 0 ? proc_open(pid, "mountinfo") : NULL;
     if (f == NULL)
         return false;
     while (!found && fscanf(f, "%u %*u %u:%u%*[^\n]", &id, &major_number, &minor_number) == 3)
         found = id == mount_id;
-    (void)fclose(f);
+    proc_close(f);
     return found && makedev(major_number, minor_number) != device;
 }
 

@@ -5,7 +5,7 @@
 #ifndef HOLDFAST_FS_SYS_DESCRIPTORS_H
 #define HOLDFAST_FS_SYS_DESCRIPTORS_H
 
-#include "fs/sys/process_tree.h"
+#include "raftstore/base/process_tree.h"
 
 #define FILE_IDENTITY_INOS 3u
 

@@ -1,5 +1,7 @@
 #include "fs/sys/kernel_lookup.h"
 
+#include "raftstore/base/proc.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -33,13 +35,10 @@ static const long non_removing_calls[] = {
 
 bool kernel_call_may_remove(uint32_t tid)
 {
-    char path[32], text[16];
-    (void)snprintf(path, sizeof path, "/proc/%u/syscall", tid);
-    FILE *file = fopen(path, "re");
-    if (file == NULL)
+    char text[16];
+    if (tid == 0 || proc_read(tid, "syscall", text, sizeof text) <= 0)
         return true;
-    long call = fgets(text, sizeof text, file) != NULL ? strtol(text, NULL, 10) : -1;
-    (void)fclose(file);
+    long call = strtol(text, NULL, 10);
     for (size_t i = 0; i < sizeof non_removing_calls / sizeof non_removing_calls[0]; i++) {
         if (call == non_removing_calls[i])
             return false;

@@ -1,9 +1,9 @@
 #include "fs/sys/open_files.h"
 
+#include "raftstore/base/proc.h"
+
 #include <dirent.h>
 #include <limits.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -26,34 +26,18 @@ static bool is_link_to(const char *text, size_t size, const char *name)
                                            ends_with(text, size - n, name));
 }
 
-/* Return the number after `key` in /proc/TID/status, or `fallback` if there is none. */
-static unsigned long status_field(uint32_t tid, const char *key, int base, unsigned long fallback)
-{
-    char name[64], line[256];
-    bool found = false;
-    (void)snprintf(name, sizeof name, "/proc/%u/status", tid);
-    FILE *f = fopen(name, "re");
-    if (f == NULL)
-        return fallback;
-    while (!found && fgets(line, sizeof line, f) != NULL)
-        found = strncmp(line, key, strlen(key)) == 0;
-    (void)fclose(f);
-    return found ? strtoul(line + strlen(key), NULL, base) : fallback;
-}
-
 /* On some kernels, the links in /proc/TID/fd are locked from the time that exec(2) unmaps the old
  * program until just before it maps the new one, and exec(2) sends its FLUSH in between. */
 bool open_files_has_program(uint32_t tid)
 {
-    return status_field(tid, "VmExe:", 10, 0) > 0;
+    return tid != 0 && proc_memory(tid).text > 0;
 }
 
 bool open_files_has(uint32_t tid, const char *path)
 {
-    char name[64], target[PATH_MAX];
+    char target[PATH_MAX];
     const char *slash = strrchr(path, '/'), *last = slash != NULL ? slash + 1 : path;
-    (void)snprintf(name, sizeof name, "/proc/%u/fd", tid);
-    DIR *d = open_files_has_program(tid) ? opendir(name) : NULL;
+    DIR *d = open_files_has_program(tid) ? proc_open_directory(tid, "fd") : NULL;
     const struct dirent *e;
     bool found = false;
     if (d == NULL)
@@ -62,11 +46,11 @@ bool open_files_has(uint32_t tid, const char *path)
         ssize_t size = readlinkat(dirfd(d), e->d_name, target, sizeof target);
         found = size > 0 && is_link_to(target, (size_t)size, last);
     }
-    (void)closedir(d);
+    proc_close_directory(d);
     return found;
 }
 
 uint32_t open_files_umask(uint32_t tid)
 {
-    return (uint32_t)status_field(tid, "Umask:", 8, 022);
+    return tid != 0 ? (uint32_t)proc_status_number(tid, "Umask", 8, 022) : 022;
 }

@@ -3,15 +3,14 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
+#include "raftstore/base/proc.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/eventfd.h>
 #include <sys/ioctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -65,23 +64,6 @@ struct process_table {
     char name[16 + 1];            /* The command name that was read last. */
 };
 
-/* A descriptor that is closed to make room for reading /proc when no other one is free.  It is
- * global because the descriptor limit is. */
-static int spare_fd = -1;
-
-static void spare_open(void)
-{
-    if (spare_fd < 0)
-        spare_fd = eventfd(0, EFD_CLOEXEC);
-}
-
-static void spare_close(void)
-{
-    if (spare_fd >= 0)
-        (void)close(spare_fd);
-    spare_fd = -1;
-}
-
 unsigned process_descriptor_limit(void)
 {
     struct rlimit limit;
@@ -103,7 +85,7 @@ uint64_t process_pid_namespace(void)
 struct process_table *process_table_new(void)
 {
     struct process_table *t = xcalloc(1, sizeof *t);
-    spare_open();
+    proc_reserve();
     return t;
 }
 
@@ -141,7 +123,7 @@ void process_table_free(struct process_table *t)
     if (t == NULL)
         return;
     process_drop_all(t);
-    spare_close();
+    proc_unreserve();
     free(t);
 }
 
@@ -152,43 +134,22 @@ static void process_trim(struct process_table *t)
         process_drop_all(t);
 }
 
-/* Read up to `size` bytes of a file.  Return: the number of bytes read, or a negative errno. */
-static ssize_t read_file(const char *path, char *out, size_t size)
-{
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return -errno;
-    ssize_t n = read(fd, out, size);
-    n = n < 0 ? -errno : n;
-    (void)close(fd);
-    return n;
-}
-
 /* Read a small file of /proc/PID as a string.
  *
  * Return: 0; -ESRCH if no process has this pid; -EACCES if /proc hides the process; another
  * negative errno if the read failed, which implies nothing about the process. */
 static int read_proc(uint32_t pid, const char *name, char *out, size_t size)
 {
-    char path[64];
-    (void)snprintf(path, sizeof path, "/proc/%u/%s", pid, name);
-    ssize_t n = read_file(path, out, size - 1);
-    if (n == -EMFILE || n == -ENFILE) {
-        spare_close();
-        n = read_file(path, out, size - 1);
-    }
-    spare_open();
-    if (n > 0) {
-        out[n] = '\0';
+    ssize_t n = proc_read(pid, name, out, size);
+    if (n > 0)
         return 0;
-    }
     if (n == -ESRCH || (kill((pid_t)pid, 0) < 0 && errno == ESRCH))
         return -ESRCH;
     if (n == -ENOENT || n == -EACCES || n == -EPERM) /* hidepid=, or a security module. */
         return -EACCES;
     int error = n < 0 ? (int)-n : EIO;
     LOG_WARN_LIMITED("cannot read /proc; check the daemon's descriptor and memory limits",
-                     "path=%s error=\"%s\"", path, strerror(error));
+                     "path=/proc/%u/%s error=\"%s\"", pid, name, strerror(error));
     return -error;
 }
 
@@ -203,63 +164,21 @@ struct stat_line {
     char name[16 + 1]; /* Command name (comm). */
 };
 
-/* Field numbers as in proc(5); the name is field 2. */
-#define STAT_N_THREADS 20u
-#define STAT_EXIT_CODE 52u
-
-/* Return a numeric field of /proc/PID/stat, given the text after the name; 0 if it is missing. */
-static int stat_number(const char *after_name, unsigned field)
-{
-    const char *at = after_name;
-    for (unsigned i = 3; i < field && at != NULL; i++)
-        at = strchr(at + 1, ' ');
-    return at != NULL ? (int)strtol(at, NULL, 10) : 0;
-}
-
 /* Parse /proc/PID/stat.  Return: as read_proc(). */
 static int read_stat(uint32_t pid, struct stat_line *ret)
 {
-    char text[1024];
+    char text[PROC_STAT_BYTES];
     int r = read_proc(pid, "stat", text, sizeof text);
     if (r < 0)
         return r;
-    /* The name may contain any character, so it ends at the last ')'. */
-    char *name = strchr(text, '('), *end = strrchr(text, ')');
-    if (name == NULL || end == NULL || end < name)
-        return -EIO;
-    struct stat_line s = {0};
-    size_t name_size = (size_t)(end - name - 1);
-    memcpy(s.name, name + 1, name_size < 16 ? name_size : 16);
-    unsigned long long start;
-    if (sscanf(end + 1,
-               " %c %u %*d %u %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %*d %*d %llu",
-               &s.state, &s.parent, &s.session, &start) != 4)
-        return -EIO;
-    s.start = start;
-    s.exit_code = stat_number(end + 1, STAT_EXIT_CODE);
-    s.n_threads = stat_number(end + 1, STAT_N_THREADS);
-    *ret = s;
-    return 0;
-}
-
-/* Parse the last number on the line of /proc/PID/status that starts with `key`. */
-static bool status_number(const char *text, const char *key, uint32_t *ret)
-{
-    const char *line = strstr(text, key);
-    if (line == NULL)
-        return false;
-    line += strlen(key);
-    const char *end = strchrnul(line, '\n');
-    const char *last = line;
-    for (const char *p = line; p < end; p++)
-        if (*p == '\t' || *p == ' ')
-            last = p + 1;
-    char *stop;
-    unsigned long value = strtoul(last, &stop, 10);
-    if (stop == last || value > UINT32_MAX)
-        return false;
-    *ret = (uint32_t)value;
-    return true;
+    *ret = (struct stat_line){.state = proc_stat_field(text, PROC_STAT_STATE)[0],
+                              .parent = (uint32_t)proc_stat_number(text, PROC_STAT_PARENT),
+                              .session = (uint32_t)proc_stat_number(text, PROC_STAT_SESSION),
+                              .start = proc_stat_number(text, PROC_STAT_START_TICKS),
+                              .n_threads = (int)proc_stat_number(text, PROC_STAT_THREADS),
+                              .exit_code = (int)proc_stat_number(text, PROC_STAT_EXIT_CODE)};
+    proc_stat_name(text, ret->name);
+    return proc_stat_field(text, PROC_STAT_START_TICKS)[0] != '\0' ? 0 : -EIO;
 }
 
 /* The kernel does not report which processes are child subreapers, so recognize the common
@@ -296,12 +215,14 @@ struct status_lines {
 static int read_status(uint32_t tid, struct status_lines *ret)
 {
     char text[4096];
-    uint32_t inner;
     int r = read_proc(tid, "status", text, sizeof text);
     if (r < 0)
         return r;
-    ret->is_init = status_number(text, "\nNSpid:", &inner) && inner == 1;
-    return status_number(text, "\nTgid:", &ret->leader) ? 0 : -EIO;
+    const char *ids = proc_value(text, "NSpid"); /* One for each namespace, the innermost last. */
+    const char *last = memrchr(ids, '\t', strcspn(ids, "\n"));
+    ret->is_init = strtoul(last != NULL ? last : ids, NULL, 10) == 1;
+    ret->leader = (uint32_t)strtoul(proc_value(text, "Tgid"), NULL, 10);
+    return ret->leader != 0 ? 0 : -EIO;
 }
 
 /* Return: a pidfd (close-on-exec); -ESRCH if no process has this pid; another negative errno. */
@@ -443,14 +364,9 @@ bool process_has_thread(uint32_t pid, uint32_t tid)
  * errno. */
 static int check_proc(struct process_table *t)
 {
-    char own[16], self[16] = "";
-    if (t->proc_is_ours)
-        return 0;
-    if (readlink("/proc/self", self, sizeof self - 1) < 0)
-        return errno == ENOENT ? -ESRCH : -errno;
-    (void)snprintf(own, sizeof own, "%d", (int)getpid());
-    t->proc_is_ours = strcmp(self, own) == 0;
-    return t->proc_is_ours ? 0 : -ESRCH;
+    int r = t->proc_is_ours ? 0 : proc_check_namespace();
+    t->proc_is_ours = r == 0;
+    return r;
 }
 
 /* Find the running process that thread `tid` belongs to.
@@ -711,8 +627,7 @@ static int check_signal_permission(uint32_t pid, uint32_t uid)
     int r = read_proc(pid, "status", text, sizeof text);
     if (r < 0)
         return r;
-    const char *line = strstr(text, "\nUid:");
-    bool is_known = line != NULL && sscanf(line, " Uid: %u %*u %u", &real, &saved) == 2;
+    bool is_known = sscanf(proc_value(text, "Uid"), "%u %*u %u", &real, &saved) == 2;
     return is_known && (uid == real || uid == saved) ? 0 : -EPERM;
 }
 

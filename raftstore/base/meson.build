@@ -35,6 +35,8 @@ base_lib = static_library(
     'option_reader.c',
     'option_value.c',
     'option_table.c',
+    'proc.c',
+    'process_tree.c',
     'prometheus.c',
     'protocol.c',
     'random.c',

@@ -2,6 +2,7 @@
 #include "raftstore/node/node_internal.h"
 
 #include "raftstore/base/clock.h"
+#include "raftstore/base/proc.h"
 #include "raftstore/base/version.h"
 #include "raftstore/lock/view.h"
 #include "raftstore/replica/translate.h"
@@ -17,20 +18,7 @@
 /* Return the resident memory size from /proc, or 0 if it cannot be read. */
 static uint64_t resident_bytes(void)
 {
-    char text[128];
-    unsigned long long total, resident;
-    int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return 0;
-    ssize_t n = read(fd, text, sizeof text - 1);
-    (void)close(fd); /* The file was only read, so a close error is harmless. */
-    if (n <= 0)
-        return 0;
-    text[n] = '\0';
-    char *end = NULL;
-    total = strtoull(text, &end, 10);
-    resident = strtoull(end, NULL, 10);
-    return total > 0 ? resident * (uint64_t)sysconf(_SC_PAGESIZE) : 0;
+    return proc_memory(0).resident * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
 static const char *state_name(enum raft_state state)

@@ -1,6 +1,7 @@
 #include "raftstore/telemetry/process.h"
 
 #include "raftstore/base/clock.h"
+#include "raftstore/base/proc.h"
 #include "raftstore/base/prometheus.h"
 #include "raftstore/base/version.h"
 
@@ -12,16 +13,6 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
-
-/* Read a small /proc file into `out`, which is "" on error. */
-static void read_text(const char *path, char *out, size_t size)
-{
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd >= 0 ? read(fd, out, size - 1) : -1;
-    out[n > 0 ? n : 0] = '\0';
-    if (fd >= 0)
-        (void)close(fd); /* Read-only descriptor. */
-}
 
 /* Count the open descriptors. Since Linux 6.2, the size of /proc/self/fd is that count. */
 static uint64_t count_fds(void)
@@ -43,12 +34,9 @@ static uint64_t count_fds(void)
  * if unknown. */
 static uint64_t start_ticks(void)
 {
-    char text[1024];
-    read_text("/proc/self/stat", text, sizeof text);
-    char *at = strrchr(text, ')'); /* The command name may contain any character. */
-    for (unsigned field = 2; at != NULL && field < 22; field++)
-        at = strchr(at + 1, ' ');
-    return at != NULL ? strtoull(at, NULL, 10) : 0;
+    char text[PROC_STAT_BYTES];
+    (void)proc_read(0, "stat", text, sizeof text);
+    return proc_stat_number(text, PROC_STAT_START_TICKS);
 }
 
 static uint64_t start_wall_ns(void)
@@ -71,7 +59,7 @@ void process_stats_read(struct process_stats *ret, const char *data)
     struct rusage usage;
     struct rlimit limit;
     struct statvfs fs;
-    char text[128], *end = text;
+    struct proc_memory memory = proc_memory(0);
     uint64_t page = (uint64_t)sysconf(_SC_PAGESIZE);
     if (s.start_wall_ns == 0)
         s.start_wall_ns = start_wall_ns();
@@ -83,9 +71,8 @@ void process_stats_read(struct process_stats *ret, const char *data)
         s.disk_free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
         s.disk_bytes = (uint64_t)fs.f_blocks * fs.f_frsize;
     }
-    read_text("/proc/self/statm", text, sizeof text);
-    s.virtual_bytes = strtoull(text, &end, 10) * page;
-    s.resident_bytes = strtoull(end, NULL, 10) * page;
+    s.virtual_bytes = memory.total * page;
+    s.resident_bytes = memory.resident * page;
     *ret = s;
 }
 

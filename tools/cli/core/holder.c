@@ -1,6 +1,8 @@
 /* The user and program names that the CLI sends with a lock request, and how it shows holders. */
 #include "tools/cli/core/cli.h"
 
+#include "raftstore/base/proc.h"
+
 #include <pwd.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -26,12 +28,8 @@ void cli_set_names(Hf__Command *command, const char *program)
 
 const char *cli_calling_program(char out[LOCK_NAME_BYTES_MAX + 1])
 {
-    char path[32];
-    (void)snprintf(path, sizeof path, "/proc/%d/comm", (int)getppid());
-    FILE *file = fopen(path, "re");
-    size_t n = file != NULL ? fread(out, 1, LOCK_NAME_BYTES_MAX, file) : 0;
-    if (file != NULL)
-        (void)fclose(file);
+    uint32_t parent = (uint32_t)getppid();
+    ssize_t n = parent != 0 ? proc_read(parent, "comm", out, LOCK_NAME_BYTES_MAX + 1) : 0;
     out[n > 0 ? n - 1 : 0] = '\0'; /* Replaces the final newline. */
     return out;
 }

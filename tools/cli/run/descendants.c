@@ -5,12 +5,12 @@
  * then /proc shows them as a tree below it.  If the guard dies, `run` takes its place. */
 #include "tools/cli/run/run.h"
 
-#include <dirent.h>
+#include "raftstore/base/proc.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/eventfd.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -25,51 +25,29 @@ struct process {
     pid_t pid;
     pid_t parent;
     pid_t group;
-    char state;    /* State letter as in ps(1); 'T' = stopped. */
-    char name[16]; /* Command name, possibly truncated. */
+    char state; /* State letter as in ps(1); 'T' = stopped. */
+    char name[PROC_NAME_BYTES];
 };
 
 struct processes {
     struct process *list; /* Owned. */
-    size_t n;
+    size_t n, n_alloc;
     bool incomplete; /* An error such as ENOMEM may have hidden running processes. */
 };
 
-/* Closed during a scan of /proc, so that the scan works even if no other descriptor is free. */
-static int spare_fd = -1;
-
 /* ---- Reading /proc --------------------------------------------------------------------------- */
 
-/* Read /proc/PID/NAME into `text`.  Return: false with errno set on failure. */
-static bool read_file(pid_t pid, const char *name, char *text, size_t size)
+/* Return: 0, or a negative errno. */
+static int read_process(pid_t pid, struct process *ret)
 {
-    char path[64];
-    (void)snprintf(path, sizeof path, "/proc/%ld/%s", (long)pid, name);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd < 0 ? -1 : read(fd, text, size - 1);
-    int error = n < 0 ? errno : EIO;
-    if (fd >= 0)
-        (void)close(fd);
-    text[n > 0 ? n : 0] = '\0';
-    errno = error;
-    return n > 0;
-}
-
-static bool read_process(pid_t pid, struct process *ret)
-{
-    char text[512];
-    struct process p = {.pid = pid};
-    if (!read_file(pid, "stat", text, sizeof text))
-        return false;
-    char *name = strchr(text, '('),
-         *behind = strrchr(text, ')'); /* The name may contain parentheses. */
-    if (name == NULL || behind == NULL ||
-        sscanf(behind + 1, " %c %d %d", &p.state, &p.parent, &p.group) != 3)
-        return false;
-    *behind = '\0';
-    (void)snprintf(p.name, sizeof p.name, "%s", name + 1);
-    *ret = p;
-    return true;
+    char text[PROC_STAT_BYTES];
+    ssize_t n = proc_read((uint32_t)pid, "stat", text, sizeof text);
+    *ret = (struct process){.pid = pid,
+                            .parent = (pid_t)proc_stat_number(text, PROC_STAT_PARENT),
+                            .group = (pid_t)proc_stat_number(text, PROC_STAT_GROUP),
+                            .state = proc_stat_field(text, PROC_STAT_STATE)[0]};
+    proc_stat_name(text, ret->name);
+    return n < 0 ? (int)n : 0;
 }
 
 static int by_pid(const void *a, const void *b)
@@ -78,112 +56,44 @@ static int by_pid(const void *a, const void *b)
     return (x->pid > y->pid) - (x->pid < y->pid);
 }
 
-static int by_parent(const void *a, const void *b)
+/* Return this process's parent, or 0 if the PIDs in /proc name the processes of another namespace. */
+static uint32_t first_ancestor(void)
 {
-    const struct process *x = a, *y = b;
-    return x->parent != y->parent ? (x->parent > y->parent) - (x->parent < y->parent)
-                                  : by_pid(a, b);
-}
-
-/* Return true if /proc belongs to this PID namespace.  Otherwise its PIDs name other processes. */
-static bool proc_is_ours(void)
-{
-    char name[24];
-    uint64_t pid;
-    /* Reported if /proc belongs to another PID namespace; a failed readlink() overwrites it. */
-    errno = ENOENT;
-    ssize_t n = readlink("/proc/self", name, sizeof name - 1);
-    name[n > 0 ? n : 0] = '\0';
-    return text_number(name, &pid) == 0 && pid == (uint64_t)getpid();
+    return proc_check_namespace() == 0 ? (uint32_t)getppid() : 0;
 }
 
 bool process_is_ancestor(pid_t pid)
 {
-    struct process p = {.parent = getppid()};
-    bool known = proc_is_ours();
-    for (unsigned i = 0; known && p.parent != pid && i < ANCESTORS_MAX; i++)
-        known = read_process(p.parent, &p);
-    return known && p.parent == pid;
+    uint32_t at = first_ancestor();
+    for (unsigned i = 0; at != 0 && at != (uint32_t)pid && i < ANCESTORS_MAX; i++)
+        at = process_parent_of(at);
+    return at != 0 && at == (uint32_t)pid;
 }
 
 /* Return an environment variable of a process as of its exec, or NULL.  The caller frees it. */
-static char *first_value(pid_t pid, const char *name)
+static char *first_value(uint32_t pid, const char *name)
 {
-    char path[64], *entry = NULL, *value = NULL;
+    char *entry = NULL, *value = NULL;
     size_t n_alloc = 0, n_name = strlen(name);
-    (void)snprintf(path, sizeof path, "/proc/%ld/environ", (long)pid);
-    FILE *f = fopen(path, "re");
+    FILE *f = proc_open(pid, "environ");
     while (f != NULL && value == NULL && getdelim(&entry, &n_alloc, '\0', f) > 0)
         if (strncmp(entry, name, n_name) == 0 && entry[n_name] == '=')
             value = xstrdup(entry + n_name + 1);
     free(entry);
     if (f != NULL)
-        (void)fclose(f);
+        proc_close(f);
     return value;
 }
 
 char *ancestor_getenv(const char *name)
 {
-    struct process p = {.parent = getppid()};
-    bool known = proc_is_ours();
+    uint32_t at = first_ancestor();
     char *value = NULL;
-    for (unsigned i = 0; known && value == NULL && i < ANCESTORS_MAX; i++) {
-        value = first_value(p.parent, name);
-        known = read_process(p.parent, &p);
+    for (unsigned i = 0; at != 0 && value == NULL && i < ANCESTORS_MAX; i++) {
+        value = first_value(at, name);
+        at = process_parent_of(at);
     }
     return value;
-}
-
-/* Return true if this errno from /proc means that a process has exited or is hidden (hidepid=). */
-static bool is_absent(int error)
-{
-    return error == ENOENT || error == ESRCH || error == EACCES || error == EPERM;
-}
-
-/* List all processes, but fill in only their pids. */
-static struct processes list_pids(void)
-{
-    DIR *proc = proc_is_ours() ? opendir("/proc") : NULL;
-    struct processes all = {.incomplete = proc == NULL && !is_absent(errno)};
-    size_t n_alloc = 0;
-    uint64_t pid;
-    while (proc != NULL) {
-        errno = 0;
-        const struct dirent *e = readdir(proc);
-        if (e == NULL) {
-            all.incomplete = errno != 0;
-            (void)closedir(proc);
-            break;
-        }
-        if (text_number(e->d_name, &pid) < 0 || pid > INT32_MAX)
-            continue;
-        if (all.n == n_alloc) {
-            n_alloc = n_alloc == 0 ? 256 : 2 * n_alloc;
-            all.list = xrealloc(all.list, n_alloc * sizeof *all.list);
-        }
-        all.list[all.n++].pid = (pid_t)pid;
-    }
-    return all;
-}
-
-/* List all processes, sorted by parent PID.  Uses one descriptor at a time. */
-static struct processes list_all(void)
-{
-    if (spare_fd >= 0)
-        (void)close(spare_fd);
-    struct processes all = list_pids();
-    size_t n_pids = all.n;
-    all.n = 0;
-    for (size_t i = 0; i < n_pids; i++) {
-        if (read_process(all.list[i].pid, &all.list[all.n]))
-            all.n++;
-        else if (!is_absent(errno))
-            all.incomplete = true;
-    }
-    spare_fd = eventfd(0, EFD_CLOEXEC);
-    if (all.n > 0)
-        qsort(all.list, all.n, sizeof *all.list, by_parent);
-    return all;
 }
 
 /* ---- The tree -------------------------------------------------------------------------------- */
@@ -218,26 +128,26 @@ enum selection {
     SELECT_UNSIGNALED,
 };
 
+/* Append the children of `parent` that are not in `seen`, which may be NULL. */
 static void add_children(const struct descendants *d,
                          enum selection selection,
-                         const struct processes *all,
                          pid_t parent,
+                         const struct id_list *seen,
                          struct processes *out)
 {
-    size_t begin = 0, end = all->n;
-    while (begin < end) {
-        size_t middle = begin + (end - begin) / 2;
-        if (all->list[middle].parent < parent)
-            begin = middle + 1;
-        else
-            end = middle;
+    struct id_list children = {0};
+    out->incomplete |= !process_list_children((uint32_t)parent, SIZE_MAX, &children);
+    for (size_t i = 0; i < children.n; i++) {
+        pid_t pid = (pid_t)children.ids[i];
+        if (pids_have(&d->inherited, pid) || (seen != NULL && id_list_has(seen, children.ids[i])) ||
+            (selection == SELECT_UNSIGNALED && pids_have(&d->signaled, pid)))
+            continue;
+        out->list = xgrow(out->list, out->n, &out->n_alloc, sizeof *out->list);
+        int r = read_process(pid, &out->list[out->n]);
+        out->incomplete |= r < 0 && !process_is_absent(-r);
+        out->n += r == 0;
     }
-    for (; begin < all->n && all->list[begin].parent == parent; begin++) {
-        const struct process *p = &all->list[begin];
-        if (!pids_have(&d->inherited, p->pid) &&
-            (selection != SELECT_UNSIGNALED || !pids_have(&d->signaled, p->pid)))
-            out->list[out->n++] = *p;
-    }
+    free(children.ids);
 }
 
 static bool is_run(pid_t pid)
@@ -253,13 +163,21 @@ static bool is_run(pid_t pid)
  * shell whose child is killed first would start its next command. */
 static struct processes list_tree(const struct descendants *d, enum selection selection)
 {
-    struct processes all = list_all();
-    struct processes tree = {xcalloc(all.n + 1, sizeof *tree.list), 0, all.incomplete};
-    add_children(d, selection, &all, d->guard != 0 ? d->guard : getpid(), &tree);
-    for (size_t i = 0; i < tree.n; i++)
-        if (selection == SELECT_ALL || !is_run(tree.list[i].pid))
-            add_children(d, selection, &all, tree.list[i].pid, &tree);
-    free(all.list);
+    int status = proc_check_namespace();
+    struct processes tree = {.incomplete = status < 0 && status != -ESRCH};
+    struct id_list seen = {0};
+    /* The root adopts the children of a process that exits during the walk, so it is read again. */
+    for (unsigned pass = 0; status == 0 && pass < PASSES_MAX; pass++) {
+        add_children(d, selection, d->guard != 0 ? d->guard : getpid(), &seen, &tree);
+        if (tree.n == seen.n)
+            break;
+        for (size_t i = seen.n; i < tree.n; i++) {
+            id_list_add(&seen, (uint32_t)tree.list[i].pid);
+            if (selection == SELECT_ALL || !is_run(tree.list[i].pid))
+                add_children(d, selection, tree.list[i].pid, NULL, &tree);
+        }
+    }
+    free(seen.ids);
     return tree;
 }
 
@@ -290,15 +208,14 @@ static bool have_children(void)
 void descendants_init_guard(struct descendants *d)
 {
     *d = (struct descendants){.children_fd = -1};
-    spare_fd = eventfd(0, EFD_CLOEXEC); /* The guard has closed the inherited one. */
+    proc_reserve();
 }
 
 void descendants_init(struct descendants *d)
 {
     struct sigevent event = {.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGCHLD};
     *d = (struct descendants){.children_fd = -1};
-    if (spare_fd < 0)
-        spare_fd = eventfd(0, EFD_CLOEXEC);
+    proc_reserve();
     /* Exclude children that predate the command only if the rescan timer can be created.  Otherwise
      * they count as descendants, and the locks stay held until they exit. */
     d->has_rescan = have_children() && timer_create(CLOCK_MONOTONIC, &event, &d->rescan) == 0;
@@ -422,7 +339,8 @@ bool descendants_have_foreign(const struct descendants *d)
 void descendants_open_children(struct descendants *d)
 {
     char byte;
-    d->children_fd = proc_is_ours() ? open("/proc/thread-self/children", O_RDONLY | O_CLOEXEC) : -1;
+    d->children_fd =
+        proc_check_namespace() == 0 ? open("/proc/thread-self/children", O_RDONLY | O_CLOEXEC) : -1;
     (void)!pread(d->children_fd, &byte, 1, 0); /* The first read allocates the kernel's buffer. */
 }
 
@@ -437,17 +355,15 @@ void descendants_kill_children(const struct descendants *d)
 
 /* ---- Unresponsive processes ------------------------------------------------------------------ */
 
-static uint64_t mask_of(const char *status, const char *name)
+static uint64_t mask_of(const char *status, const char *key)
 {
-    const char *line = strstr(status, name);
-    return line != NULL ? strtoull(line + strlen(name), NULL, 16) : 0;
+    return strtoull(proc_value(status, key), NULL, 16);
 }
 
 bool process_has_pending(pid_t pid, int number)
 {
     char text[8192];
-    if (!read_file(pid, "status", text, sizeof text))
-        return false;
-    uint64_t pending = mask_of(text, "\nSigPnd:") | mask_of(text, "\nShdPnd:");
-    return (pending & ~mask_of(text, "\nSigBlk:") & UINT64_C(1) << (number - 1)) != 0;
+    (void)proc_read((uint32_t)pid, "status", text, sizeof text);
+    uint64_t pending = mask_of(text, "SigPnd") | mask_of(text, "ShdPnd");
+    return (pending & ~mask_of(text, "SigBlk") & UINT64_C(1) << (number - 1)) != 0;
 }

@@ -1,5 +1,7 @@
 #include "tools/cli/run/guard.h"
 
+#include "raftstore/base/proc.h"
+
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -36,6 +38,7 @@ int helper_begin(const char *name, int link_fd)
         memset(line, 0, line_bytes);
         (void)snprintf(line, line_bytes, "%s", name);
     }
+    proc_unreserve();
     close_between(STDERR_FILENO + 1, (unsigned)link_fd - 1);
     close_between((unsigned)link_fd + 1, ~0u);
     (void)sigfillset(&all);

@@ -20,6 +20,7 @@
 #ifndef HOLDFAST_TOOLS_CLI_RUN_RUN_H
 #define HOLDFAST_TOOLS_CLI_RUN_RUN_H
 
+#include "raftstore/base/process_tree.h"
 #include "tools/cli/core/cli.h"
 #include "tools/cli/core/wait.h"
 #include "tools/cli/run/guard.h"

@@ -1,0 +1,177 @@
+#include "raftstore/base/proc.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#define PATH_BYTES 96
+
+/* These are global because the descriptor limit is. */
+static bool has_reserve;
+static int reserve_fd = -1;
+
+static void fill_reserve(void)
+{
+    int error = errno;
+    if (has_reserve && reserve_fd < 0)
+        reserve_fd = eventfd(0, EFD_CLOEXEC);
+    errno = error;
+}
+
+static void free_reserve(void)
+{
+    if (reserve_fd < 0)
+        return;
+    (void)close(reserve_fd);
+    reserve_fd = -1;
+}
+
+void proc_reserve(void)
+{
+    has_reserve = true;
+    fill_reserve();
+}
+
+void proc_unreserve(void)
+{
+    has_reserve = false;
+    free_reserve();
+}
+
+static const char *path_of(uint32_t pid, const char *name, char path[PATH_BYTES])
+{
+    if (pid == 0)
+        (void)snprintf(path, PATH_BYTES, "/proc/self/%s", name);
+    else
+        (void)snprintf(path, PATH_BYTES, "/proc/%u/%s", pid, name);
+    return path;
+}
+
+static int open_entry(uint32_t pid, const char *name)
+{
+    char path[PATH_BYTES];
+    int fd = open(path_of(pid, name, path), O_RDONLY | O_CLOEXEC);
+    if (fd >= 0 || (errno != EMFILE && errno != ENFILE))
+        return fd;
+    free_reserve();
+    fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        fill_reserve();
+    return fd;
+}
+
+static void close_entry(int fd)
+{
+    int error = errno;
+    if (fd >= 0)
+        (void)close(fd);
+    fill_reserve();
+    errno = error;
+}
+
+ssize_t proc_read(uint32_t pid, const char *name, char *text, size_t size)
+{
+    int fd = open_entry(pid, name);
+    ssize_t n = fd >= 0 ? read(fd, text, size - 1) : -1;
+    close_entry(fd);
+    text[n > 0 ? n : 0] = '\0';
+    return n < 0 ? -errno : n;
+}
+
+ssize_t proc_read_link(uint32_t pid, const char *name, char *text, size_t size)
+{
+    char path[PATH_BYTES];
+    ssize_t n = readlink(path_of(pid, name, path), text, size - 1);
+    text[n > 0 ? n : 0] = '\0';
+    return n < 0 ? -errno : n;
+}
+
+FILE *proc_open(uint32_t pid, const char *name)
+{
+    int fd = open_entry(pid, name);
+    FILE *file = fd >= 0 ? fdopen(fd, "r") : NULL;
+    if (file == NULL)
+        close_entry(fd);
+    return file;
+}
+
+void proc_close(FILE *file)
+{
+    (void)fclose(file);
+    fill_reserve();
+}
+
+DIR *proc_open_directory(uint32_t pid, const char *name)
+{
+    int fd = open_entry(pid, name);
+    DIR *directory = fd >= 0 ? fdopendir(fd) : NULL;
+    if (directory == NULL)
+        close_entry(fd);
+    return directory;
+}
+
+void proc_close_directory(DIR *directory)
+{
+    (void)closedir(directory);
+    fill_reserve();
+}
+
+int proc_check_namespace(void)
+{
+    char self[16] = "";
+    if (readlink("/proc/self", self, sizeof self - 1) < 0)
+        return errno == ENOENT ? -ESRCH : -errno;
+    return strtol(self, NULL, 10) == getpid() ? 0 : -ESRCH;
+}
+
+const char *proc_stat_field(const char *text, enum proc_stat_field field)
+{
+    const char *at = strrchr(text, ')'); /* The name before it may contain any character. */
+    for (unsigned i = 2; i < field && at != NULL; i++)
+        at = strchr(at + 1, ' ');
+    return at != NULL ? at + 1 : "";
+}
+
+uint64_t proc_stat_number(const char *text, enum proc_stat_field field)
+{
+    return strtoull(proc_stat_field(text, field), NULL, 10);
+}
+
+void proc_stat_name(const char *text, char name[PROC_NAME_BYTES])
+{
+    const char *begin = strchr(text, '('), *end = strrchr(text, ')');
+    name[0] = '\0';
+    if (begin != NULL && end != NULL && begin < end)
+        (void)snprintf(name, PROC_NAME_BYTES, "%.*s", (int)(end - begin - 1), begin + 1);
+}
+
+const char *proc_value(const char *text, const char *key)
+{
+    size_t n = strlen(key);
+    for (const char *at = text; (at = strchr(at, '\n')) != NULL;) {
+        if (strncmp(++at, key, n) == 0 && at[n] == ':')
+            return at + n + 1 + strspn(at + n + 1, " \t");
+    }
+    return "";
+}
+
+uint64_t proc_status_number(uint32_t pid, const char *key, int base, uint64_t fallback)
+{
+    char text[4096];
+    (void)proc_read(pid, "status", text, sizeof text);
+    const char *value = proc_value(text, key);
+    return value[0] != '\0' ? strtoull(value, NULL, base) : fallback;
+}
+
+struct proc_memory proc_memory(uint32_t pid)
+{
+    char text[160], *at = text;
+    uint64_t pages[4];
+    (void)proc_read(pid, "statm", text, sizeof text);
+    for (unsigned i = 0; i < 4; i++)
+        pages[i] = strtoull(at, &at, 10);
+    return (struct proc_memory){.total = pages[0], .resident = pages[1], .text = pages[3]};
+}

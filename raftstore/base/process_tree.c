@@ -1,0 +1,126 @@
+#include "raftstore/base/process_tree.h"
+
+#include "raftstore/base/buf.h"
+#include "raftstore/base/proc.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define STATUS_BYTES 512 /* Enough for the lines of /proc/PID/status up to FDSize. */
+
+void id_list_add(struct id_list *l, uint32_t id)
+{
+    if ((l->n & (l->n - 1)) == 0) /* The capacity doubles at each power of two. */
+        l->ids = xrealloc(l->ids, (l->n > 0 ? 2 * l->n : 1) * sizeof id);
+    l->ids[l->n++] = id;
+}
+
+bool id_list_has(const struct id_list *l, uint32_t id)
+{
+    for (size_t i = 0; i < l->n; i++) {
+        if (l->ids[i] == id)
+            return true;
+    }
+    return false;
+}
+
+bool process_is_absent(int error)
+{
+    return error == ENOENT || error == ESRCH || error == EACCES || error == EPERM;
+}
+
+int process_list_entries(uint32_t pid, const char *name, size_t n_max, struct id_list *out)
+{
+    if (n_max == 0)
+        return 0;
+    DIR *d = proc_open_directory(pid, name);
+    if (d == NULL)
+        return -errno;
+    for (const struct dirent *e; n_max > 0 && (e = readdir(d)) != NULL;) {
+        if (e->d_name[0] >= '0' && e->d_name[0] <= '9') {
+            id_list_add(out, (uint32_t)strtoul(e->d_name, NULL, 10));
+            n_max--;
+        }
+    }
+    proc_close_directory(d);
+    return 0;
+}
+
+int process_list_all(struct id_list *out)
+{
+    return process_list_entries(0, "..", SIZE_MAX, out);
+}
+
+size_t process_count_threads(uint32_t pid)
+{
+    char path[64];
+    struct stat st;
+    (void)snprintf(path, sizeof path, "/proc/%u/task", pid);
+    return stat(path, &st) == 0 && st.st_nlink > 2 ? st.st_nlink - 2 : 0;
+}
+
+char process_state(uint32_t tid)
+{
+    char text[STATUS_BYTES];
+    (void)proc_read(tid, "status", text, sizeof text);
+    return proc_value(text, "State")[0];
+}
+
+size_t process_descriptor_slots(uint32_t pid)
+{
+    return proc_status_number(pid, "FDSize", 10, 0);
+}
+
+uint32_t process_parent_of(uint32_t pid)
+{
+    return (uint32_t)proc_status_number(pid, "PPid", 10, 0);
+}
+
+static bool search_children(uint32_t tid, struct id_list *out)
+{
+    struct id_list all = {0};
+    uint64_t parent = proc_status_number(tid, "Tgid", 10, 0);
+    bool is_complete = parent == 0 || process_list_all(&all) == 0;
+    for (size_t i = 0; i < all.n; i++) {
+        if (process_parent_of(all.ids[i]) == parent)
+            id_list_add(out, all.ids[i]);
+    }
+    free(all.ids);
+    return is_complete;
+}
+
+static int read_children(uint32_t pid, uint32_t tid, struct id_list *out)
+{
+    char name[32];
+    (void)snprintf(name, sizeof name, "task/%u/children", tid);
+    FILE *f = proc_open(pid, name);
+    if (f == NULL)
+        return -errno;
+    for (uint32_t child; fscanf(f, "%u", &child) == 1;)
+        id_list_add(out, child);
+    proc_close(f);
+    return 0;
+}
+
+static bool is_known(int status)
+{
+    return status == 0 || process_is_absent(-status);
+}
+
+bool process_list_children(uint32_t tid, size_t n_threads, struct id_list *out)
+{
+    struct id_list threads = {0};
+    bool is_complete = is_known(process_list_entries(tid, "task", n_threads, &threads));
+    for (size_t i = 0; i < threads.n; i++) {
+        if (threads.ids[i] != tid)
+            is_complete &= is_known(read_children(tid, threads.ids[i], out));
+    }
+    /* This thread comes last, because it adopts the children of threads that exit meanwhile. */
+    int status = read_children(tid, tid, out);
+    if (status == -ENOENT && threads.n > 0 && access("/proc/thread-self/children", F_OK) < 0)
+        is_complete &= search_children(tid, out);
+    free(threads.ids);
+    return is_complete && is_known(status);
+}
