@@ -1,5 +1,5 @@
-/* The mount option `grace=`: kill a process that is still running when the grace period of its lost
- * lock ends.
+/* Follows the members of signaled jobs until they have exited, and kills them when their grace period
+ * ends.  That is the period of the mount option `grace=`, or the one of a shutdown.
  *
  * The cluster keeps an expired lock until then.  The session's ttl includes the grace period, and
  * leases are acquired with it as their lock-delay.  Pending kills are saved, so they survive a
@@ -9,6 +9,7 @@
 
 #include "fs/state/record.h"
 #include "fs/sys/process.h"
+#include "raftstore/client/boot_timer.h"
 
 struct fs;
 struct pending_kill;
@@ -20,18 +21,30 @@ enum grace_cause {
 
 struct grace {
     LIST_HEAD(, pending_kill) kills;
-    void (*on_kill)(struct fs *fs); /* Called before each SIGKILL. */
+    struct boot_timer poll;
+    struct pending_kill *next_polled;
+    /* Called before each SIGKILL.  @since: when its job was signaled. */
+    void (*on_kill)(struct fs *fs, struct job_origin since);
+    void (*on_exit)(struct fs *fs); /* Called when grace_has_member() may have become false. */
     /* Called when the last grace period of a lost session ends. */
     void (*on_session_end)(struct fs *fs);
 };
 
-/* Schedule SIGKILL for `process`, which has lost a lock of the user `uid`, at `end_boot_ns`. An
- * earlier time that is already scheduled stays. Does nothing without the mount option `grace=`. */
-void grace_begin(struct fs *fs,
-                 struct process_id process,
-                 uint32_t uid,
-                 enum grace_cause cause,
-                 uint64_t end_boot_ns);
+struct grace_member {
+    struct process_id process; /* {0, 0} if the job has no known member. */
+    uint32_t uid;              /* The user who held the lock. */
+    uint32_t job;              /* lock_job_name() */
+    enum grace_cause cause;
+    struct job_origin since; /* When the job was signaled.  Later children are members too. */
+    uint64_t end_boot_ns;
+};
+
+/* Schedule SIGKILL for a process.  An earlier time that is already scheduled stays. */
+void grace_begin(struct fs *fs, struct grace_member member);
+
+/* Return whether a member of a signaled job, other than the process `except`, may still be running. */
+bool grace_has_member(const struct fs *fs, uint32_t job, uint32_t except);
+bool grace_has_any_member(const struct fs *fs);
 
 /* Return whether a grace period that began with the loss of the session is running. */
 bool grace_session_pending(const struct fs *fs);

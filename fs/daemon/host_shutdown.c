@@ -1,8 +1,8 @@
 #include "fs/daemon/host_shutdown.h"
 
+#include "fs/lease/auto_renew.h"
 #include "fs/loss/job_signal.h"
 #include "fs/sys/signaled.h"
-#include "fs/sys/system_state.h"
 #include "raftstore/base/log.h"
 
 #include <poll.h>
@@ -31,14 +31,26 @@ static struct job_signal *signal_for(struct shutdown_pass *p, bool *is_ending, c
     return &p->first;
 }
 
-/* Return: true if a job still holds a lock. */
-static bool signal_all(struct fs *fs, bool kills)
+static bool end_lease(struct shutdown_pass *p, struct lease *h)
 {
+    bool has_job = job_signal_lease(signal_for(p, &h->is_ending, h->at->path), h);
+    h->awaits_job = h->n_successors > 0 && grace_has_member(p->first.fs, h->successors[0].pid, 0);
+    if (h->is_unheld && !h->awaits_job)
+        auto_renew_lock_changed(h); /* May free the lease. */
+    return has_job;
+}
+
+/* Return: true if a job still holds a lock. */
+static bool signal_all(struct fs *fs, uint64_t kill_boot_ns)
+{
+    bool kills = clock_boot_ns(clock_system()) >= kill_boot_ns;
     int number = fs->options->lost_signal != 0 ? fs->options->lost_signal : SIGTERM;
     struct shutdown_pass p;
+    struct lease *h, *next;
     bool is_held = false, is_connected = poll(&(struct pollfd){.fd = fs->fuse_fd}, 1, 0) == 0;
     job_signal_begin(&p.first, fs, kills ? SIGKILL : number);
     job_signal_begin(&p.later, fs, kills ? SIGKILL : 0);
+    p.first.kill_boot_ns = p.later.kill_boot_ns = kill_boot_ns;
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         FOREACH_OWNER(l, f) {
             /* While the kernel reports closes, a lock proves that its job exists. */
@@ -47,19 +59,20 @@ static bool signal_all(struct fs *fs, bool kills)
                     job_signal_lock(signal_for(&p, &l->is_ending, l->path), l) || is_connected;
         }
     }
-    for (struct lease *h = fs->leases.by_token; h != NULL; h = h->hh.next) {
+    HASH_ITER(hh, fs->leases.by_token, h, next)
+    {
         if (h->state == LEASE_LIVE)
-            is_held |= job_signal_lease(signal_for(&p, &h->is_ending, h->at->path), h);
+            is_held |= end_lease(&p, h);
     }
     job_signal_end(&p.first);
     job_signal_end(&p.later);
-    return is_held;
+    return is_held || grace_has_any_member(fs);
 }
 
 static void kill_children(struct fs *fs, uint32_t pid, uint32_t uid)
 {
     struct id_list children = {0};
-    process_list_children(pid, SIZE_MAX, &children);
+    (void)process_list_children(pid, SIZE_MAX, &children);
     for (size_t i = 0; i < children.n; i++)
         signal_queue_send(&fs->signals, process_seen_now(children.ids[i]), uid, SIGKILL);
     free(children.ids);
@@ -77,8 +90,8 @@ static void signal_run(void *arg, uint32_t pid, uint32_t uid)
         signaled_add(process_of_thread(s->fs->processes, pid));
         signal_queue_send(&s->fs->signals, run, uid, SIGTERM);
     }
-    if (pid != 0 && uv_now(s->fs->loop) >= s->kill_ms)
-        process_list_children(pid, SIZE_MAX, &children);
+    if (pid != 0 && clock_boot_ns(clock_system()) >= s->kill_boot_ns)
+        (void)process_list_children(pid, SIZE_MAX, &children);
     for (size_t i = 0; i < children.n; i++)
         kill_children(s->fs, children.ids[i], uid);
     free(children.ids);
@@ -87,10 +100,10 @@ static void signal_run(void *arg, uint32_t pid, uint32_t uid)
 static void on_timer(uv_timer_t *timer)
 {
     struct host_shutdown *s = timer->data;
-    uint64_t now_ms = uv_now(timer->loop);
-    s->has_survivors = !s->fs->closed && signal_all(s->fs, now_ms >= s->kill_ms);
+    s->has_survivors = !s->fs->closed && signal_all(s->fs, s->kill_boot_ns);
     bool has_runs = !s->fs->closed && proxy_each_session(s->proxy, signal_run, s);
-    if ((s->has_survivors || has_runs) && now_ms < s->kill_ms + KILL_MS)
+    if ((s->has_survivors || has_runs) &&
+        clock_boot_ns(clock_system()) < s->kill_boot_ns + KILL_MS * NS_PER_MS)
         return;
     if (s->has_survivors || has_runs)
         LOG_WARN(
@@ -104,19 +117,25 @@ static void on_timer(uv_timer_t *timer)
 static void run_query(uv_work_t *work)
 {
     struct host_shutdown *s = work->data;
-    s->is_stopping = system_is_stopping();
+    s->state = system_state();
 }
 
 static void on_query(uv_work_t *work, int status)
 {
     struct host_shutdown *s = work->data;
     uint64_t grace_ms = s->fs->options->grace_ms;
-    if (status != 0 || !s->is_stopping) {
+    s->has_survivors = status != 0 || s->state == SYSTEM_UNKNOWN;
+    if (s->has_survivors)
+        LOG_WARN("cannot tell whether the host is shutting down, because 'systemctl "
+                 "is-system-running' gives no answer; leaving the locks to expire",
+                 "%s", "");
+    if (s->has_survivors || s->state != SYSTEM_STOPPING) {
         s->done(s->arg);
         return;
     }
     s->fs->is_host_stopping = true;
-    s->kill_ms = uv_now(work->loop) + (grace_ms != 0 ? grace_ms : TERM_MS);
+    s->kill_boot_ns = grace_ms != 0 ? clock_boot_ns(clock_system()) + grace_ms * NS_PER_MS
+                                    : s->begin_boot_ns + TERM_MS * NS_PER_MS;
     (void)uv_timer_init(work->loop, &s->timer); /* Neither call can fail. */
     (void)uv_timer_start(&s->timer, on_timer, 0, POLL_MS);
 }
@@ -130,10 +149,12 @@ void host_shutdown_begin(struct host_shutdown *s,
     if (s->fs != NULL)
         return;
     *s = (struct host_shutdown){.fs = fs, .proxy = proxy, .done = done, .arg = arg};
+    s->begin_boot_ns = clock_boot_ns(clock_system());
     s->query.data = s->timer.data = s;
     bool has_jobs =
         fs->lock_files != NULL || fs->leases.n_live > 0 || proxy_each_session(proxy, NULL, NULL);
-    if (!has_jobs || !system_has_systemd() ||
-        uv_queue_work(fs->loop, &s->query, run_query, on_query) < 0)
+    if (!has_jobs || !system_has_systemd())
         done(arg);
+    else
+        (void)uv_queue_work(fs->loop, &s->query, run_query, on_query); /* Cannot fail. */
 }

@@ -7,16 +7,18 @@
 #define HOLDFAST_FS_DAEMON_HOST_SHUTDOWN_H
 
 #include "fs/proxy/proxy.h"
+#include "fs/sys/system_state.h"
 
 /* All zeros is the state before host_shutdown_begin(). */
 struct host_shutdown {
     struct fs *fs;
     const struct proxy *proxy; /* Its clients include the jobs of `holdfast run`.  May be NULL. */
     uv_work_t query;
-    bool is_stopping; /* The result of `query`. */
+    enum system_state state; /* The result of `query`. */
     uv_timer_t timer;
-    uint64_t kill_ms;   /* Loop time from which jobs get SIGKILL. */
-    bool has_survivors; /* A job could not be ended, so the session must be left to expire. */
+    uint64_t begin_boot_ns;
+    uint64_t kill_boot_ns; /* From then on, jobs get SIGKILL. */
+    bool has_survivors;    /* A job may still be running, so the session must be left to expire. */
     void (*done)(void *arg);
     void *arg;
 };

@@ -20,6 +20,7 @@
 #include "fs/loss/lost_walk.h"
 #include "fs/loss/revalidate.h"
 #include "fs/ops/dir_refresh.h"
+#include "fs/ops/ops.h"
 #include "fs/ops/rate_limit.h"
 #include "fs/recovery/detached_calls.h"
 #include "fs/watch/inotify.h"
@@ -103,6 +104,7 @@ void fs_init(struct fs *fs,
     fs->loss = (struct loss_hooks){control_lock_lost, control_lease_lost, poll_wake, fence_change};
     fs->fences = fence_state_new(fs);
     fs->grace.on_kill = job_signal_kill_overdue;
+    fs->grace.on_exit = ops_release_after_jobs;
     fs->grace.on_session_end = lock_lost_grace_ended;
     signal_queue_init(&fs->signals, loop);
     fs->processes = process_table_new();

@@ -75,7 +75,7 @@ void handle_unref(struct fs *fs, struct handle *h)
     buf_deinit(&h->report);
     open_line_deinit(&h->line);
     buf_deinit(&h->credentials);
-    free(h->heirs.ids);
+    free(h->heirs.pids.ids);
     free(h);
 }
 

@@ -67,7 +67,7 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
         lease = target_lease(fs, &target);
         if (lease == NULL || lease->is_open || /* The lease's creator still has the file open. */
             !process_lineage(fs->processes, r->process, &caller) ||
-            !leases_authorised(&fs->leases, lease, r->request.caller.uid, &caller))
+            !leases_may_lock(&fs->leases, lease, r->request.caller.uid, &caller))
             return;
     }
     /* The lease's holder may have renamed another file over the one that it has open. The lease
@@ -78,6 +78,7 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
         return;
     lease_ref(lease);
     r->lease = lease;
+    r->lock_owner->origin = lease->origin;
     leases_leaving(lease);
     if (r->handle->lease == lease)
         referent_apply(r->handle, ON_CONVERT);
@@ -236,6 +237,8 @@ struct lock_request *lock_request_new(struct fs *fs)
 
 void lock_request_join(struct lock_request *r, struct lock_owner *l)
 {
+    if (l->ranges.n == 0 && TAILQ_EMPTY(&l->requests) && !r->may_hold)
+        l->origin = (struct job_origin){0}; /* A new job begins. */
     r->lock_owner = l;
     lock_owner_ref(l);
     TAILQ_INSERT_TAIL(&l->requests, r, link);

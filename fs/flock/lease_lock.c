@@ -31,7 +31,7 @@ struct lease *lease_lock_find_lease(const struct handle *h, uid_t uid, struct pr
     if (lease == NULL || lease->use != LEASE_PINNED)
         return NULL;
     (void)process_lineage(fs->processes, process, &caller); /* An empty lineage is valid. */
-    return leases_authorised(&fs->leases, lease, uid, &caller) ? lease : NULL;
+    return leases_may_lock(&fs->leases, lease, uid, &caller) ? lease : NULL;
 }
 
 /* A process's flock and fcntl locks do not conflict, as on a local disk.  Its fcntl locks have two

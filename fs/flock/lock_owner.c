@@ -372,12 +372,18 @@ void lock_owner_reset_text(struct lock_owner *l)
 void lock_owner_set_process(struct lock_owner *l, uid_t uid, struct process_id process)
 {
     struct lineage lineage;
+    if (l->origin.ticks == 0 && (l->ranges.n == 0 || l->process.pid == 0 || l->adopted != NULL)) {
+        l->origin = job_origin_now(process.pid);
+        lock_owner_changed(l);
+    }
     if (l->uid == uid && process_equal(l->process, process))
         return;
     lock_owner_changed(l);
     l->uid = uid;
     if (process_equal(l->process, process))
         return;
+    if (l->process.pid != 0 && process.pid != 0)
+        l->origin.session = process_job_of(process).session;
     l->process = process;
     free(l->successors);
     /* Even if the ancestors cannot be read, the process itself must get the signal for a lost lock

@@ -111,6 +111,7 @@ struct lock_owner {
     uint64_t agent;
     uid_t uid;                 /* User of the latest lock request. */
     struct process_id process; /* Process of the latest lock request; {0, 0} if unknown. */
+    struct job_origin origin;  /* Of the request that began the current locks. */
     unsigned n_successors;     /* Length of `successors`. */
     /* The processes that may act for the lock: `process`, then its ancestors, nearest first.
      * Owned. */

@@ -12,6 +12,7 @@ static void pack(const struct saved *s, struct buf *out)
     Saved__Locker m = SAVED__LOCKER__INIT;
     Saved__Process process = saved_process(l->process);
     struct saved_successors successors;
+    Saved__Origin origin = saved_origin(l->origin);
     struct saved_orphans *orphans = flock_orphans_pack(l);
     m.number = l->number;
     m.kind = (uint32_t)l->kind;
@@ -39,6 +40,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.agent = l->agent;
     m.uid = l->uid;
     m.process = &process;
+    m.origin = &origin;
     saved_successors_fill(&successors, l->successors, l->n_successors);
     m.heir_pids = successors.pids;
     m.heir_starts = successors.starts;

@@ -79,7 +79,7 @@ static void release_unheld(struct lease *h)
 {
     h->holder_killed = h->succession != NULL && h->succession->end == PROCESS_KILLED;
     auto_renew_stop(h);
-    h->is_unheld = lease_is_locked(h);
+    h->is_unheld = lease_is_locked(h) || h->awaits_job;
     if (h->is_unheld)
         return;
     client_lease_keep(h->deadline, false);
@@ -138,6 +138,7 @@ static int refuse(uid_t uid, uint32_t pid, int error)
 int auto_renew_admit(struct lease_table *t, uid_t uid, uint32_t tid, struct lineage *ret_lineage)
 {
     int r = process_identify(t->processes, tid, ret_lineage);
+    ret_lineage->origin = job_origin_now(tid);
     if (r == -EACCES && !t->keep_all)
         /* /proc hides the caller: allow the lease, and let the mount option `unseen=` decide who
          * may renew or release it. */

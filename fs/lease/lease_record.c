@@ -24,6 +24,8 @@ static void pack(const struct saved *s, struct buf *out)
     Saved__Lease m = SAVED__LEASE__INIT;
     struct saved_successors successors;
     struct auto_renew_record holder;
+    Saved__Origin origin = saved_origin(h->origin);
+    m.origin = &origin;
     m.token = h->token;
     m.path = pack_binary(bytes_str(h->at->path));
     m.state = h->for_request ? LEASE_LIVE : (uint32_t)h->state;

@@ -178,6 +178,12 @@ struct lease *leases_add(struct lease_table *t,
     h = lease_new(t, path, token);
     h->uid = uid;
     h->made_boot_ns = clock_boot_ns(clock_system());
+    h->origin = lineage->origin.ticks != 0
+                    ? lineage->origin
+                    : job_origin_now(lineage->n > 0 ? lineage->ids[0].pid : 0);
+    while (h->origin.n_in_session < lineage->n_successors &&
+           process_job_of(lineage->ids[h->origin.n_in_session]).session == h->origin.session)
+        h->origin.n_in_session++;
     h->n_successors = lineage->n_successors;
     if (h->n_successors > 0)
         h->successors = xmemdup(lineage->ids, h->n_successors * sizeof h->successors[0]);
@@ -288,6 +294,18 @@ bool leases_authorised(struct lease_table *t,
     return h->n_successors == 0
                ? t->unseen_by_uid
                : successors_authorize(t->processes, h->successors, h->n_successors, caller);
+}
+
+bool leases_may_lock(struct lease_table *t,
+                     const struct lease *h,
+                     uid_t uid,
+                     const struct lineage *caller)
+{
+    if (!leases_authorised(t, h, uid, caller))
+        return false;
+    return h->n_successors == 0 || h->origin.ticks == 0 ||
+           lineage_contains(caller, h->successors[0]) ||
+           process_job_of(caller->ids[0]).session == h->origin.session;
 }
 
 bool leases_know(const struct lease_table *t, const char *path)

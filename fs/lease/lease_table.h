@@ -99,6 +99,9 @@ struct lease {
     bool is_ending; /* The host is shutting down, and the job was asked to exit.  Not saved. */
     /* References from open files and requests. At 0, an ended lease may be freed. */
     unsigned n_refs;
+    bool
+        awaits_job; /* The lease stays, even without a holder, until that job has exited.  Not saved. */
+    struct job_origin origin;
     unsigned n_successors;         /* Length of `successors`. */
     struct process_id *successors; /* Owned: the acquiring process, then its ancestors. */
     UT_hash_handle hh;             /* By token. */
@@ -189,6 +192,13 @@ bool leases_authorised(struct lease_table *t,
                        const struct lease *h,
                        uid_t uid,
                        const struct lineage *caller);
+
+/* Return true if the caller's flock or fcntl lock may rely on the lease instead of waiting for it.  Unlike
+ * the right to renew it, this does not pass to other sessions, such as the later jobs of cron(8). */
+bool leases_may_lock(struct lease_table *t,
+                     const struct lease *h,
+                     uid_t uid,
+                     const struct lineage *caller);
 
 /* Return whether the table has any lease at this path, live or ended. */
 bool leases_know(const struct lease_table *t, const char *path);

@@ -2,8 +2,10 @@
 
 #include "fs/loss/freeze.h"
 #include "fs/sys/signaled.h"
+#include "raftstore/base/proc.h"
 
 #include <signal.h>
+#include <stdlib.h>
 
 static bool freezes(const struct job_signal *s)
 {
@@ -29,13 +31,23 @@ static void visit(void *arg, struct process_id member, uint32_t uid)
         freeze_process(s->fs, member, uid);
     else if (s->search.signal != 0)
         send_once(s, member, uid);
+}
+
+static void track(void *arg, struct process_id member, const struct lock_job *job)
+{
+    const struct job_signal *s = arg;
     if (s->kill_boot_ns != 0)
-        grace_begin(s->fs, member, uid, s->cause, s->kill_boot_ns);
+        grace_begin(s->fs, (struct grace_member){member, job->uid,
+                                                 member.pid != 0 ? lock_job_name(job) : 0, s->cause,
+                                                 s->since, s->kill_boot_ns});
 }
 
 void job_signal_begin(struct job_signal *s, struct fs *fs, int number)
 {
-    *s = (struct job_signal){.fs = fs, .search = {.signal = number, .visit = visit, .arg = s}};
+    *s =
+        (struct job_signal){.fs = fs,
+                            .since = job_origin_now(0),
+                            .search = {.signal = number, .visit = visit, .track = track, .arg = s}};
 }
 
 bool job_signal_is_enabled(const struct fs *fs)
@@ -57,17 +69,32 @@ void job_signal_begin_loss(struct job_signal *s,
     job_signal_begin(s, fs, number);
     s->cause = cause;
     s->kill_boot_ns = o->grace_ms != 0 ? grace_end_boot_ns : 0;
+    s->search.is_urgent = s->kill_boot_ns == 0;
+}
+
+static void list_strangers(const struct handle *h, struct id_list *out)
+{
+    const struct handle *other;
+    LIST_FOREACH(other, &h->inode->handles, in_inode) {
+        if (other == h)
+            continue;
+        id_list_add(out, (uint32_t)proc_status_number(other->opener, "Tgid", 10, 0));
+        for (size_t i = 0; i < other->heirs.pids.n; i++)
+            id_list_add(out, other->heirs.pids.ids[i]);
+    }
 }
 
 /* @h: the locked descriptor; may be NULL. */
 static bool signal_job(struct job_signal *s, struct lock_job *job, struct handle *h)
 {
-    if (h != NULL && !h->closed) {
+    if (h != NULL && !h->closed && !h->awaits_job) {
         job->heirs = &h->heirs;
         job->file = (struct file_identity){
             s->fs->life.device,
             {inode_st_ino(h->inode), h->opened_ino, inode_public_number(h->inode->number)}};
         job->has_other_opens = h->inode->n_open > 1 || h->lease != NULL;
+        if (h->heirs.is_incomplete)
+            list_strangers(h, &job->strangers);
         if (s->kill_boot_ns != 0 && h->kill_boot_ns == 0 && !freezes(s)) {
             h->kill_boot_ns = s->kill_boot_ns;
             h->kill_uid = job->uid;
@@ -75,21 +102,25 @@ static bool signal_job(struct job_signal *s, struct lock_job *job, struct handle
         handle_changed(h);
     }
     bool found = job_search_add(&s->search, job);
-    if (!found && s->kill_boot_ns != 0) /* The lock still stays until the period ends. */
-        grace_begin(s->fs, (struct process_id){0, 0}, job->uid, s->cause, s->kill_boot_ns);
+    free(job->strangers.ids);
+    if (!found) /* The lock still stays until the period ends. */
+        track(s, (struct process_id){0, 0}, job);
     return found;
 }
 
 bool job_signal_lock(struct job_signal *s, const struct lock_owner *l)
 {
-    struct lock_job job = {
-        .uid = l->uid, .successors = l->successors, .n_successors = l->n_successors};
+    struct lock_job job = {.origin = l->origin,
+                           .uid = l->uid,
+                           .successors = l->successors,
+                           .n_successors = l->n_successors};
     return signal_job(s, &job, l->handle);
 }
 
 bool job_signal_lease(struct job_signal *s, const struct lease *h)
 {
-    struct lock_job job = {.uid = h->uid,
+    struct lock_job job = {.origin = h->origin,
+                           .uid = h->uid,
                            .successors = h->successors,
                            .n_successors = h->n_successors,
                            .is_lease = true};
@@ -110,7 +141,7 @@ void job_signal_end(struct job_signal *s)
     job_search_end(&s->search);
 }
 
-void job_signal_kill_overdue(struct fs *fs)
+void job_signal_kill_overdue(struct fs *fs, struct job_origin since)
 {
     uint64_t now_boot_ns = clock_boot_ns(clock_system());
     struct job_signal s;
@@ -119,10 +150,22 @@ void job_signal_kill_overdue(struct fs *fs)
     LIST_FOREACH(h, &fs->handles, link) {
         if (h->kill_boot_ns != 0 && h->kill_boot_ns <= now_boot_ns) {
             h->kill_boot_ns = 0;
-            (void)signal_job(&s, &(struct lock_job){.uid = h->kill_uid}, h);
+            (void)signal_job(&s, &(struct lock_job){.origin = since, .uid = h->kill_uid}, h);
         }
     }
     job_signal_end(&s);
+}
+
+bool job_signal_keeps_locks(const struct handle *h)
+{
+    const struct lock_owner *l;
+    LIST_FOREACH(l, &h->lock_owners, in_handle) {
+        uint32_t job = l->n_successors > 0 ? l->successors[0].pid : 0;
+        bool is_signaled = l->adopted != NULL ? l->adopted->is_ending : l->lost || l->is_ending;
+        if (is_signaled && l->ranges.n > 0 && grace_has_member(h->fs, job, job))
+            return true;
+    }
+    return false;
 }
 
 void job_signal_on_flush(struct handle *h, uint32_t tid)

@@ -10,7 +10,8 @@ struct job_signal {
     struct fs *fs;
     struct job_search search;
     enum grace_cause cause;
-    uint64_t kill_boot_ns; /* The end of the grace period; 0 if there is none. */
+    struct job_origin since; /* The start of the search. */
+    uint64_t kill_boot_ns;   /* The end of the grace period; 0 if there is none. */
     /* The deadline of the lost locks, or 0 to signal even a process that knows of their expiry. */
     uint64_t deadline_boot_ns;
 };
@@ -37,7 +38,11 @@ void job_signal_end(struct job_signal *s);
 
 /* Kill all processes that have a descriptor whose grace period has ended, including those that were
  * started during that period. */
-void job_signal_kill_overdue(struct fs *fs);
+void job_signal_kill_overdue(struct fs *fs, struct job_origin since);
+
+/* Return true if closing the descriptor must not release its locks yet, because the mount's signal may
+ * have ended their holder before the rest of the job. */
+bool job_signal_keeps_locks(const struct handle *h);
 
 /* Call for FLUSH, before it releases any lock.  @tid: the closing thread. */
 void job_signal_on_flush(struct handle *h, uint32_t tid);

@@ -68,7 +68,8 @@ static void add_lease(struct handle *h, const struct client_result *r)
     struct fs *fs = h->fs;
     struct lease *old = h->lease;
     struct inode *file = h->inode;
-    struct lineage owners = {.n = old->n_successors, .n_successors = old->n_successors};
+    struct lineage owners = {
+        .origin = old->origin, .n = old->n_successors, .n_successors = old->n_successors};
     for (unsigned i = 0; i < owners.n; i++)
         owners.ids[i] = old->successors[i];
     char *path = xstrdup(file->path);

@@ -28,6 +28,7 @@ static struct lineage owner_of(const struct lease_change *a)
     struct lineage lineage = {0};
     if (a->lease == NULL)
         return a->lineage;
+    lineage.origin = a->lease->origin;
     lineage.n = lineage.n_successors = a->lease->n_successors;
     for (unsigned i = 0; i < a->lease->n_successors; i++)
         lineage.ids[i] = a->lease->successors[i];

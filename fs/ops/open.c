@@ -31,6 +31,7 @@ bool ops_reply_create(fuse_req_t req, struct handle *h, struct fuse_file_info fi
     struct fuse_entry_param entry = {.ino = h->inode->number, .attr_timeout = timeout_s};
     name_access_create(req, h);
     h->fork_stamp = job_fork_stamp();
+    h->opener = (uint32_t)fuse_req_ctx(req)->pid;
     handle_changed(h);
     attr_inode(h->inode, &entry.attr);
     fi.fh = h->number;
@@ -129,6 +130,7 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         fs_notify_attr_changed(fs, inode->number);
     handle->seen = inode->state; /* From the lookup that preceded this open. */
     handle->fork_stamp = job_fork_stamp();
+    handle->opener = (uint32_t)fuse_req_ctx(req)->pid;
     poll_on_open(handle, fi->flags);
     handle_changed(handle);
     fi->fh = handle->number;
@@ -151,12 +153,32 @@ void ops_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         return;
     fence_note_call(req);
     job_signal_on_flush(h, (uint32_t)fuse_req_ctx(req)->pid);
-    if (h->fs->lock_files != NULL)
+    if (h->fs->lock_files != NULL && !job_signal_keeps_locks(h))
         flock_flush(h, fi->lock_owner);
     if (handle_lease(h) != NULL)
         lease_file_closing(handle_lease(h), (uint32_t)fuse_req_ctx(req)->pid);
     if (!write_on_flush(req, h, fi->lock_owner) && !small_file_ops_flush(req, h))
         (void)fs_reply_err(req, 0);
+}
+
+static void release(struct handle *h)
+{
+    small_file_ops_release(h);
+    flock_release_handle(h);
+    handle_closed(h);
+    inotify_add_candidate(h->fs, h->inode);
+    handle_unref(h->fs, h);
+}
+
+void ops_release_after_jobs(struct fs *fs)
+{
+    struct handle *h, *next;
+    LIST_FOREACH_SAFE(h, &fs->handles, link, next) {
+        if (h->awaits_job && !job_signal_keeps_locks(h)) {
+            h->awaits_job = false;
+            release(h);
+        }
+    }
 }
 
 /* The last close releases the file's flock and fcntl locks, but not a lease acquired with
@@ -167,11 +189,11 @@ void ops_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     (void)ino;
     if (h == NULL)
         return;
-    small_file_ops_release(h);
-    flock_release_handle(h);
-    handle_closed(h);
-    inotify_add_candidate(h->fs, h->inode);
-    handle_unref(h->fs, h);
+    h->awaits_job = job_signal_keeps_locks(h);
+    if (h->awaits_job)
+        handle_changed(h);
+    else
+        release(h);
     (void)fs_reply_err(req, 0);
 }
 

@@ -19,6 +19,10 @@ void ops_create(
 void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
 void ops_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
 void ops_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
+
+/* Finish the releases that waited for a signaled job, if that job has exited. */
+void ops_release_after_jobs(struct fs *fs);
+
 void ops_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_info *fi);
 
 /* read.c, write.c */

@@ -61,6 +61,7 @@ static void restore_one(struct lease_table *t, const struct found_lease *f)
     h->grace_ms = m->grace_ms;
     h->uid = m->uid;
     h->moved_index = m->moved_index;
+    h->origin = saved_job_origin(m->origin);
     h->successors =
         saved_successors_take(m->heir_pids, m->n_heir_pids, m->heir_starts, &h->n_successors);
     if (h->state != LEASE_ENDED)

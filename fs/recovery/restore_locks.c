@@ -86,6 +86,7 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
     l->agent = m->agent;
     l->uid = m->uid;
     l->process = saved_process_id(m->process);
+    l->origin = saved_job_origin(m->origin);
     l->successors =
         saved_successors_take(m->heir_pids, m->n_heir_pids, m->heir_starts, &l->n_successors);
     refer(fs, &f, m);

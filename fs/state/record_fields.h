@@ -50,4 +50,20 @@ static inline struct process_id saved_process_id(const Saved__Process *p)
     return p != NULL ? (struct process_id){p->pid, p->start} : (struct process_id){0, 0};
 }
 
+static inline Saved__Origin saved_origin(struct job_origin origin)
+{
+    Saved__Origin out = SAVED__ORIGIN__INIT;
+    out.ticks = origin.ticks;
+    out.last_pid = origin.last_pid;
+    out.session = origin.session;
+    out.n_in_session = origin.n_in_session;
+    return out;
+}
+
+static inline struct job_origin saved_job_origin(const Saved__Origin *o)
+{
+    return o != NULL ? (struct job_origin){o->ticks, o->last_pid, o->session, o->n_in_session}
+                     : (struct job_origin){0};
+}
+
 #endif

@@ -29,6 +29,7 @@ struct holder {
     /* The process that acquired the lock, then its ancestors. Owned. */
     struct process_id *successors;
     struct process_id keeper;
+    struct job_origin origin;
     struct saved_file *file; /* The locked descriptor, or NULL. */
     uint64_t token;          /* Of a lease, or of the lease that backs a lock; otherwise 0. */
     bool is_lease;
@@ -39,6 +40,7 @@ struct scheduled_kill {
     struct process_id process;
     struct saved_file *file; /* If not NULL, all processes with this descriptor are killed. */
     uint32_t uid;            /* The user who held the lock. */
+    struct job_origin since; /* When the job was signaled.  Later children are killed too. */
 };
 
 bool lost_signal_is_enabled(const struct options *o)
@@ -72,6 +74,7 @@ static void add_locker(struct holders *h, const Saved__Locker *m, struct holder 
         m->n_heir_pids != m->n_heir_starts)
         return;
     session.uid = m->uid;
+    session.origin = saved_job_origin(m->origin);
     session.token = m->adopted;
     session.file = saved_files_find(&h->files, m->handle);
     add(h, session, m->heir_pids, m->heir_starts, m->n_heir_pids);
@@ -88,6 +91,7 @@ static void add_lease(struct holders *h, const Saved__Lease *m)
         .kind = is_auto_renewed(m) ? HOLDER_KEPT_LEASE : HOLDER_LEASE,
         .uid = m->uid,
         .keeper = saved_process_id(m->keeper),
+        .origin = saved_job_origin(m->origin),
         .file = saved_files_of_lease(&h->files, m->token),
         .token = m->token,
         .is_lease = true,
@@ -111,8 +115,8 @@ static void schedule_kill(struct holders *h, struct scheduled_kill k)
 static void add_pending_kill(struct holders *h, const Saved__PendingKill *m)
 {
     if (m != NULL)
-        schedule_kill(
-            h, (struct scheduled_kill){m->end_boot_ns, saved_process_id(m->process), NULL, m->uid});
+        schedule_kill(h, (struct scheduled_kill){m->end_boot_ns, saved_process_id(m->process), NULL,
+                                                 m->uid, saved_job_origin(m->since)});
 }
 
 static int compare_deadlines(const void *a, const void *b)
@@ -164,10 +168,6 @@ void lost_signal_load(struct holders *h, const struct options *o, const struct r
     struct holder session = {.kind = HOLDER_SESSION};
     session.deadline_boot_ns = client_records_deadline_boot_ns(records, &session.grace_ms);
     saved_files_load(&h->files, records);
-    for (struct saved_file *f = h->files.by_number; f != NULL; f = f->hh.next) {
-        if (f->kill_boot_ns != 0)
-            schedule_kill(h, (struct scheduled_kill){f->kill_boot_ns, {0, 0}, f, f->kill_uid});
-    }
     arena_init(&arena);
     while (records_next(records, r.place, &r)) {
         if (r.kind == SAVED_LOCKER)
@@ -182,6 +182,11 @@ void lost_signal_load(struct holders *h, const struct options *o, const struct r
         arena_reset(&arena);
     }
     arena_deinit(&arena);
+    for (struct saved_file *f = h->files.by_number; f != NULL; f = f->hh.next) {
+        if (f->kill_boot_ns != 0)
+            schedule_kill(h, (struct scheduled_kill){
+                                 f->kill_boot_ns, {0, 0}, f, f->kill_uid, job_origin_now(0)});
+    }
     if (h->n > 0)
         sort_holders(h);
 }
@@ -229,7 +234,8 @@ void lost_signal_clear(struct holders *h)
 struct sender {
     struct job_search search;
     struct holders *holders;
-    uint64_t kill_boot_ns; /* The end of the grace period; 0 if there is none. */
+    struct job_origin since; /* The start of the search. */
+    uint64_t kill_boot_ns;   /* The end of the grace period; 0 if there is none. */
     /* The deadline of the lost lock, or 0 to signal even a process that knows of its expiry. */
     uint64_t deadline_boot_ns;
 };
@@ -245,7 +251,8 @@ static void visit(void *arg, struct process_id member, uint32_t uid)
                  "pid=%u signal=%d result=%d", member.pid, s->search.signal, r);
     }
     if (s->kill_boot_ns != 0)
-        schedule_kill(s->holders, (struct scheduled_kill){s->kill_boot_ns, member, NULL, uid});
+        schedule_kill(s->holders,
+                      (struct scheduled_kill){s->kill_boot_ns, member, NULL, uid, s->since});
 }
 
 static void signal_job(struct sender *s, struct lock_job job, struct saved_file *file, int number)
@@ -253,16 +260,18 @@ static void signal_job(struct sender *s, struct lock_job job, struct saved_file 
     if (s->search.signal != number) {
         job_search_end(&s->search);
         s->search = (struct job_search){.signal = number, .visit = visit, .arg = s};
+        s->since = job_origin_now(0);
     }
+    s->search.is_urgent = s->holders->options->grace_ms == 0;
     if (file != NULL) {
         job.heirs = &file->heirs;
         job.file = file->identity;
         job.has_other_opens = true;
-        if (s->kill_boot_ns != 0)
-            schedule_kill(s->holders,
-                          (struct scheduled_kill){s->kill_boot_ns, {0, 0}, file, job.uid});
     }
     (void)job_search_add(&s->search, &job);
+    if (file != NULL && s->kill_boot_ns != 0)
+        schedule_kill(s->holders,
+                      (struct scheduled_kill){s->kill_boot_ns, {0, 0}, file, job.uid, s->since});
 }
 
 static void signal_holder(struct sender *s, size_t index, bool mount_ends, uint64_t now_boot_ns)
@@ -279,7 +288,8 @@ static void signal_holder(struct sender *s, size_t index, bool mount_ends, uint6
         o->grace_ms != 0 && number != SIGKILL
             ? deadline_grace_end(holder->deadline_boot_ns, now_boot_ns, holder->grace_ms)
             : 0;
-    struct lock_job job = {.uid = holder->uid,
+    struct lock_job job = {.origin = holder->origin,
+                           .uid = holder->uid,
                            .successors = holder->successors,
                            .n_successors = holder->n_successors,
                            .keeper = holder->keeper,
@@ -302,12 +312,15 @@ static void send_due_kills(struct holders *h, uint64_t now_boot_ns)
     struct sender s = {.holders = h};
     while (kill_due_boot_ns(h) <= now_boot_ns) {
         const struct scheduled_kill *k = &h->kills[h->n_killed++];
-        if (k->file != NULL)
-            signal_job(&s, (struct lock_job){.uid = k->uid}, k->file, SIGKILL);
-        int r = process_signal(k->process, k->uid, SIGKILL);
-        if (r != -ESRCH)
-            LOG_WARN("grace period ended: killing the holder of a lost lock", "pid=%u result=%d",
-                     k->process.pid, r);
+        if (process_signal(k->process, k->uid, 0) != -ESRCH)
+            LOG_WARN("grace period ended: killing the holder of a lost lock", "pid=%u",
+                     k->process.pid);
+        signal_job(&s,
+                   (struct lock_job){.origin = k->since,
+                                     .uid = k->uid,
+                                     .successors = &k->process,
+                                     .n_successors = k->file == NULL},
+                   k->file, SIGKILL);
     }
     job_search_end(&s.search);
 }

@@ -57,9 +57,10 @@ add_handle(struct saved_files *files, const struct identities *all, const Saved_
                       inode_public_number(m->inode)}},
         .kill_boot_ns = m->kill_boot_ns,
         .kill_uid = m->kill_uid,
+        .heirs.is_incomplete = m->has_unknown_heirs,
     };
     for (size_t i = 0; i < m->n_heirs; i++)
-        id_list_add(&f->heirs, m->heirs[i]);
+        id_list_add(&f->heirs.pids, m->heirs[i]);
     HASH_ADD(hh, files->by_number, number, sizeof f->number, f);
     if (f->lease != 0)
         HASH_ADD(hh_lease, files->by_lease, lease, sizeof f->lease, f);
@@ -97,7 +98,7 @@ void saved_files_clear(struct saved_files *files)
     HASH_CLEAR(hh, files->by_number);
     for (; f != NULL; f = next) {
         next = f->hh.next;
-        free(f->heirs.ids);
+        free(f->heirs.pids.ids);
         free(f);
     }
 }

@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_FS_SUPERVISOR_SAVED_FILES_H
 #define HOLDFAST_FS_SUPERVISOR_SAVED_FILES_H
 
-#include "fs/sys/descriptors.h"
+#include "fs/sys/job.h"
 #include "raftstore/base/records.h"
 
 #include <uthash.h>
@@ -12,7 +12,7 @@
 struct saved_file {
     uint64_t number;
     uint64_t lease; /* Token, or 0. */
-    struct id_list heirs;
+    struct heirs heirs;
     struct file_identity identity;
     uint64_t kill_boot_ns;
     uint32_t kill_uid;

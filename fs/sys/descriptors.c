@@ -59,19 +59,31 @@ static int compare(const void *a, const void *b)
     return (x->ino > y->ino) - (x->ino < y->ino);
 }
 
+/* /proc/PID shows no descriptor after the main thread has exited. */
+static uint32_t living_thread(uint32_t pid)
+{
+    struct id_list threads = {0};
+    if (process_count_threads(pid) > 1 && proc_memory(pid).total == 0)
+        (void)process_list_entries(pid, "task", 2, &threads);
+    uint32_t thread = threads.n > 0 ? threads.ids[threads.n - 1] : pid;
+    free(threads.ids);
+    return thread;
+}
+
 static void read_all(struct descriptors *d)
 {
     struct id_list numbers = {0};
-    bool is_denied = process_list_entries(d->pid, "fdinfo", SIZE_MAX, &numbers) == -EACCES;
+    d->thread = living_thread(d->pid);
+    bool is_denied = process_list_entries(d->thread, "fdinfo", SIZE_MAX, &numbers) == -EACCES;
     d->list = xcalloc(numbers.n + 1, sizeof d->list[0]);
     for (size_t i = 0; i < numbers.n; i++) {
-        int r = read_descriptor(d->pid, numbers.ids[i], &d->list[d->n]);
+        int r = read_descriptor(d->thread, numbers.ids[i], &d->list[d->n]);
         d->n += r == 0;
         is_denied |= r == -EACCES;
     }
     free(numbers.ids);
     qsort(d->list, d->n, sizeof d->list[0], compare);
-    d->is_hidden = is_denied && d->n == 0 && process_state(d->pid) != 'Z';
+    d->is_hidden = is_denied && d->n == 0 && process_state(d->thread) != 'Z';
     d->is_read = true;
 }
 
@@ -104,7 +116,7 @@ static struct id_list find(struct descriptors *d, const struct file_identity *fi
         while (at > d->list && at[-1].ino == key.ino)
             at--;
         for (; at < d->list + d->n && at->ino == key.ino; at++) {
-            if (!is_other_mount(d->pid, at->mount_id, file->device))
+            if (!is_other_mount(d->thread, at->mount_id, file->device))
                 id_list_add(&found, (uint32_t)(at - d->list));
         }
     }
@@ -134,8 +146,8 @@ bool descriptors_differ(struct descriptors *a,
     for (size_t i = 0; differ && i < x.n * y.n; i++) {
         const struct descriptor *p = &a->list[x.ids[i % x.n]], *q = &b->list[y.ids[i / x.n]];
         differ = p->access_mode != q->access_mode ||
-                 (can_compare(a->pid) && can_compare(b->pid) &&
-                  syscall(SYS_kcmp, (pid_t)a->pid, (pid_t)b->pid, KCMP_FILE,
+                 (can_compare(a->thread) && can_compare(b->thread) &&
+                  syscall(SYS_kcmp, (pid_t)a->thread, (pid_t)b->thread, KCMP_FILE,
                           (unsigned long)p->number, (unsigned long)q->number) > 0);
     }
     free(x.ids);

@@ -18,6 +18,7 @@ struct file_identity {
 /* The descriptors of one process, which are read at the first use.  Set `pid`, and zero the rest. */
 struct descriptors {
     uint32_t pid;
+    uint32_t thread; /* A living thread, through which they were read. */
     bool is_read;
     bool is_hidden;          /* The daemon may not inspect the process. */
     struct descriptor *list; /* Sorted by inode number.  The owner frees it. */

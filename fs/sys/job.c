@@ -4,6 +4,7 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
+#include "raftstore/base/proc.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -12,18 +13,33 @@
 #include <uthash.h>
 
 /* Members are collected before any is signaled, because a signaled process may close its descriptors,
- * orphan its children, or start commands that clean up.  These limits bound the resulting delay. */
-#define DESCRIPTORS_MAX 2048u
-#define THREADS_MAX     64u
-#define ROUNDS_MAX      16u /* Searches for children that were forked just before SIGKILL or SIGSTOP. */
+ * orphan its children, or start commands that clean up.  In an urgent search, these limits bound the delay. */
+#define DESCRIPTORS_MAX 8192u
+#define THREADS_MAX     2048u
+#define FEW_THREADS     64u /* The children of this many threads can be listed at no notable cost. */
+#define ROUNDS_MAX      16u /* Searches for children that were forked just before a signal. */
+#define ANCESTORS_MAX   64u
+
+/* What a process's parent implies for its membership. */
+enum descent {
+    DESCENT_OTHER,  /* It needs the descriptor. */
+    DESCENT_MEMBER, /* It needs the descriptor, or a start since the lock was requested. */
+    DESCENT_NEW,    /* It has started since then, because its parent has. */
+};
 
 struct job_process {
     struct descriptors descriptors; /* Its `pid` is the hash key. */
     struct process_id id;           /* Set if the process is known to have run during the search. */
     struct id_list children;
-    bool is_listed;    /* `children` is valid. */
-    bool is_visited;   /* job_search.visit was called. */
-    uint64_t last_job; /* The value of job_search.n_jobs when the process was last examined. */
+    bool is_listed;  /* `children` is valid. */
+    bool is_visited; /* visit() has been called. */
+    bool is_permitted;
+    bool is_tracked;
+    uint32_t tracked_name; /* lock_job_name() at the latest call of job_search.track. */
+    /* The remaining fields belong to the job for which job_search.n_jobs is `last_job`. */
+    uint64_t last_job;
+    enum descent descent;
+    bool is_queued, is_examined, is_member;
     UT_hash_handle hh;
 };
 
@@ -31,6 +47,7 @@ struct job_process {
 struct job_walk {
     struct job_search *search;
     const struct lock_job *job;
+    struct job_origin origin;
     struct job_process *holder; /* May be NULL. */
     struct id_list queue;       /* Candidates. */
     struct id_list members;
@@ -48,6 +65,11 @@ static struct job_process *process_at(struct job_search *s, uint32_t pid)
         p->descriptors.pid = pid;
         HASH_ADD(hh, s->processes, descriptors.pid, sizeof pid, p);
     }
+    if (p->last_job != s->n_jobs) {
+        p->last_job = s->n_jobs;
+        p->descent = DESCENT_OTHER;
+        p->is_queued = p->is_examined = p->is_member = false;
+    }
     return p;
 }
 
@@ -60,62 +82,93 @@ static struct job_process *find_running(struct job_search *s, struct process_id 
     return p;
 }
 
+static void enqueue(struct job_walk *w, uint32_t pid, enum descent descent)
+{
+    struct job_process *p = process_at(w->search, pid);
+    if (p->is_queued && p->descent >= descent)
+        return;
+    p->is_queued = true;
+    p->descent = descent;
+    id_list_add(&w->queue, pid);
+}
+
 static void queue_children(struct job_walk *w, struct job_process *p)
 {
-    if (w->job->heirs == NULL)
+    if (!p->is_member && w->job->heirs == NULL)
         return;
     if (!p->is_listed)
-        process_list_children(p->descriptors.pid, SIZE_MAX, &p->children);
+        (void)process_list_children(p->descriptors.pid, SIZE_MAX, &p->children);
     p->is_listed = true;
     for (size_t i = 0; i < p->children.n; i++)
-        id_list_add(&w->queue, p->children.ids[i]);
+        enqueue(w, p->children.ids[i],
+                !p->is_member               ? DESCENT_OTHER
+                : p->descent == DESCENT_NEW ? DESCENT_NEW
+                                            : DESCENT_MEMBER);
 }
 
 static void visit(struct job_walk *w, struct job_process *p)
 {
     const struct job_search *s = w->search;
-    int r = process_signal(p->id, w->job->uid, 0);
-    if (r == -EPERM && s->signal != 0)
-        LOG_WARN_LIMITED("not signaling a process about a lost lock: it belongs to another user",
-                         "pid=%u holder_uid=%u", p->id.pid, w->job->uid);
-    if (r == -EPERM || r == -ESRCH)
-        return;
+    uint32_t pid = p->id.pid;
     p->is_visited = true;
+    if (s->visit == NULL)
+        return;
+    int r = process_signal(p->id, w->job->uid, 0);
+    p->is_permitted = r != -EPERM && r != -EACCES && r != -ESRCH;
+    if (r == -ESRCH)
+        return;
+    if (!p->is_permitted && s->signal != 0 && (s->signal != SIGKILL || !signaled_has(p->id)))
+        LOG_WARN("not signaling a process about a lost lock: it belongs to another user, or /proc "
+                 "hides it",
+                 "pid=%u holder_uid=%u", pid, w->job->uid);
     if (s->signal != 0)
         signaled_add(p->id);
+    if (!p->is_permitted)
+        return;
+    /* The process has kept running since its children were listed, and the signal may orphan them. */
+    bool lists_again = s->signal != 0 && p->is_listed && process_count_threads(pid) <= FEW_THREADS;
+    if (lists_again)
+        (void)process_list_children(pid, SIZE_MAX, &p->children);
     s->visit(s->arg, p->id, w->job->uid);
     if (s->signal == SIGKILL || s->signal == SIGSTOP)
-        p->is_listed = false;
+        (void)process_list_children(pid, lists_again ? FEW_THREADS : 0, &p->children);
 }
 
 static void visit_members(struct job_walk *w)
 {
+    const struct job_search *s = w->search;
     /* The holder comes first, or it could react to the death of a child by starting the next one. */
     if (w->holder != NULL && !w->holder->is_visited)
         visit(w, w->holder);
     while (w->n_visited < w->members.n) {
         struct job_process *p = process_at(w->search, w->members.ids[w->n_visited++]);
-        if (!p->is_visited && p != w->holder)
+        if (!p->is_visited)
             visit(w, p);
-        w->has_permitted |= p->is_visited;
+        w->has_permitted |= p->is_permitted;
+        if (s->track != NULL && (!p->is_tracked || p->tracked_name != lock_job_name(w->job)))
+            s->track(s->arg, p->id, w->job);
+        p->is_tracked = true;
+        p->tracked_name = lock_job_name(w->job);
     }
 }
 
 static void add(struct job_walk *w, struct job_process *p, bool is_member)
 {
-    p->last_job = w->search->n_jobs;
     if (is_member && p->id.pid == 0)
         p->id = process_seen_now(p->descriptors.pid);
-    if (is_member)
+    if (is_member && !p->is_member)
         id_list_add(&w->members, p->id.pid);
-    if (!p->is_listed && process_count_threads(p->descriptors.pid) > THREADS_MAX)
+    p->is_member |= is_member;
+    p->is_examined = true;
+    if (w->search->is_urgent && !p->is_listed &&
+        process_count_threads(p->descriptors.pid) > THREADS_MAX)
         visit_members(w);
     queue_children(w, p);
 }
 
 static struct descriptors *descriptors_of(struct job_walk *w, struct job_process *p)
 {
-    if (!p->descriptors.is_read)
+    if (w->search->is_urgent && !p->descriptors.is_read)
         w->n_descriptors += process_descriptor_slots(p->descriptors.pid);
     if (w->n_descriptors > DESCRIPTORS_MAX)
         visit_members(w);
@@ -125,7 +178,7 @@ static struct descriptors *descriptors_of(struct job_walk *w, struct job_process
 static bool has_descriptor(struct job_walk *w, struct job_process *p, struct job_process *sharer)
 {
     const struct lock_job *job = w->job;
-    if (!descriptors_may_have(descriptors_of(w, p), &job->file))
+    if (job->heirs == NULL || !descriptors_may_have(descriptors_of(w, p), &job->file))
         return false;
     return !job->has_other_opens || sharer == NULL ||
            !descriptors_differ(&p->descriptors, descriptors_of(w, sharer), &job->file);
@@ -140,14 +193,68 @@ static bool is_successor(const struct lock_job *job, uint32_t pid, struct job_se
     return false;
 }
 
+static void examine(struct job_walk *w, struct job_process *p)
+{
+    if (p->is_member || is_successor(w->job, p->descriptors.pid, w->search))
+        return;
+    /* The descriptors come first, because the start time is unknown during an exec. */
+    bool is_member =
+        p->descent == DESCENT_NEW || (!p->is_examined && has_descriptor(w, p, w->holder));
+    if (!is_member && p->descent == DESCENT_MEMBER &&
+        process_started_since(p->descriptors.pid, w->origin)) {
+        is_member = true;
+        p->descent = DESCENT_NEW;
+    }
+    if (is_member || !p->is_examined)
+        add(w, p, is_member);
+}
+
 static void examine_queue(struct job_walk *w)
 {
-    while (w->n_examined < w->queue.n) {
-        struct job_process *p = process_at(w->search, w->queue.ids[w->n_examined++]);
-        if (p->last_job != w->search->n_jobs &&
-            !is_successor(w->job, p->descriptors.pid, w->search))
-            add(w, p, has_descriptor(w, p, w->holder));
+    while (w->n_examined < w->queue.n)
+        examine(w, process_at(w->search, w->queue.ids[w->n_examined++]));
+}
+
+/* Return true if the process, or an ancestor that started `since`, uses another descriptor. */
+static bool is_stranger(const struct lock_job *job, uint32_t pid, struct job_origin since)
+{
+    for (unsigned i = 0; job->strangers.n > 0 && pid != 0 && i < ANCESTORS_MAX; i++) {
+        if (!process_started_since(pid, since))
+            break;
+        if (id_list_has(&job->strangers, pid))
+            return true;
+        pid = process_parent_of(pid);
     }
+    return false;
+}
+
+/* Search all processes for those that have the descriptor but descend from no heir. */
+static void queue_orphans(struct job_walk *w)
+{
+    const struct lock_job *job = w->job;
+    struct job_origin since = {job->n_successors > 0 ? job->successors[0].start : 0};
+    struct id_list all = {0};
+    if (job->heirs == NULL || !job->heirs->is_incomplete)
+        return;
+    (void)process_list_all(&all);
+    for (size_t i = 0; i < all.n; i++) {
+        struct job_process *p = process_at(w->search, all.ids[i]);
+        if (!p->is_examined && process_started_since(all.ids[i], since) &&
+            has_descriptor(w, p, w->holder) && !p->descriptors.is_hidden &&
+            !is_stranger(job, all.ids[i], since))
+            enqueue(w, all.ids[i], DESCENT_OTHER);
+    }
+    free(all.ids);
+}
+
+/* An ancestor in another session is a service such as cron(8) or sshd(8). */
+static bool is_in_session(const struct lock_job *job, unsigned index)
+{
+    struct process_id ancestor = job->successors[index];
+    if (index < job->origin.n_in_session)
+        return true;
+    uint32_t session = process_job_of(ancestor).session;
+    return job->origin.ticks != 0 ? session == job->origin.session : session != ancestor.pid;
 }
 
 /* Return the ancestor that holds the lock of an exited process, or NULL.  The members are the heirs. */
@@ -160,12 +267,14 @@ static struct job_process *find_ancestor(struct job_walk *w)
         struct job_process *p = find_running(w->search, job->successors[i]);
         if (p == NULL)
             continue;
-        bool holds = job->is_lease || job->heirs == NULL ||
-                     (w->members.n == 0 && has_descriptor(w, p, NULL));
+        bool holds = w->members.n == 0 && has_descriptor(w, p, NULL);
         for (size_t k = 0; !holds && k < w->members.n; k++)
             holds = has_descriptor(w, p, process_at(w->search, w->members.ids[k]));
-        if (holds)
+        /* Hidden descriptors are no evidence against a service. */
+        if (holds && !p->descriptors.is_hidden)
             return p;
+        if (holds || job->is_lease || job->heirs == NULL)
+            return is_in_session(job, i) ? p : NULL;
     }
     return NULL;
 }
@@ -176,8 +285,10 @@ static void collect(struct job_walk *w)
     w->holder = job->n_successors > 0 ? find_running(w->search, job->successors[0]) : NULL;
     if (w->holder != NULL)
         add(w, w->holder, true);
-    for (size_t i = 0; job->heirs != NULL && i < job->heirs->n; i++)
-        id_list_add(&w->queue, job->heirs->ids[i]);
+    for (size_t i = 0; job->heirs != NULL && i < job->heirs->pids.n; i++)
+        enqueue(w, job->heirs->pids.ids[i], DESCENT_OTHER);
+    examine_queue(w);
+    queue_orphans(w);
     examine_queue(w);
     if (w->holder == NULL && (w->holder = find_ancestor(w)) != NULL)
         add(w, w->holder, true);
@@ -222,7 +333,9 @@ static void update_heirs(const struct job_walk *w, struct id_list *heirs)
 
 bool job_search_add(struct job_search *s, const struct lock_job *job)
 {
-    struct job_walk w = {.search = s, .job = job};
+    struct job_walk w = {.search = s, .job = job, .origin = job->origin};
+    if (w.origin.ticks == 0) /* The request cannot be older than the process that made it. */
+        w.origin.ticks = job->n_successors > 0 ? job->successors[0].start : UINT64_MAX;
     s->n_jobs++;
     collect(&w);
     for (size_t round = 0, i = 0; round < ROUNDS_MAX && i < w.members.n; round++) {
@@ -236,7 +349,7 @@ bool job_search_add(struct job_search *s, const struct lock_job *job)
     if (s->signal != 0 && w.has_permitted && w.holder == NULL && job->n_successors > 0)
         signaled_add(job->successors[0]);
     if (job->heirs != NULL)
-        update_heirs(&w, job->heirs);
+        update_heirs(&w, &job->heirs->pids);
     free(w.queue.ids);
     free(w.members.ids);
     return w.has_permitted;
@@ -254,25 +367,39 @@ void job_search_end(struct job_search *s)
     }
 }
 
-bool job_note_close(struct id_list *heirs, uint32_t tid, bool is_thorough)
+/* Return true if the thread's process is exiting, and has had another thread.  That may be gone
+ * already, but its page faults stay in the total of the process. */
+static bool exits_with_threads(uint32_t tid)
 {
-    size_t n = heirs->n;
-    if (tid != 0)
-        process_list_children(tid, is_thorough ? THREADS_MAX : 0, heirs);
-    if (heirs->n == n)
+    char name[32], thread[PROC_STAT_BYTES], process[PROC_STAT_BYTES];
+    if (proc_memory(tid).total != 0)
         return false;
+    (void)snprintf(name, sizeof name, "task/%u/stat", tid);
+    (void)proc_read(tid, name, thread, sizeof thread);
+    (void)proc_read(tid, "stat", process, sizeof process);
+    return proc_stat_number(process, PROC_STAT_THREADS) > 1 ||
+           proc_stat_number(process, PROC_STAT_MINOR_FAULTS) !=
+               proc_stat_number(thread, PROC_STAT_MINOR_FAULTS);
+}
+
+bool job_note_close(struct heirs *heirs, uint32_t tid, bool is_thorough)
+{
+    size_t n = heirs->pids.n;
+    if (tid == 0)
+        return false;
+    bool is_hiding = !heirs->is_incomplete && exits_with_threads(tid);
+    heirs->is_incomplete |= is_hiding;
+    (void)process_list_children(tid, is_thorough ? FEW_THREADS : 0, &heirs->pids);
+    if (heirs->pids.n == n)
+        return is_hiding;
     if (n > 0)
-        compact(heirs);
+        compact(&heirs->pids);
     return true;
 }
 
 uint64_t job_fork_stamp(void)
 {
-    FILE *f = fopen("/proc/sys/kernel/ns_last_pid", "re");
-    uint32_t pid;
-    bool is_known = f != NULL && fscanf(f, "%u", &pid) == 1;
-    if (f != NULL)
-        (void)fclose(f);
+    uint64_t pid = job_origin_now(0).last_pid;
     /* PIDs are reused, so the stamp also changes every second. */
-    return is_known ? (uint64_t)pid << 32 | clock_mono_ns(clock_system()) / NS_PER_S : 0;
+    return pid != 0 ? pid << 32 | clock_mono_ns(clock_system()) / NS_PER_S : 0;
 }

@@ -19,7 +19,8 @@
 #include <unistd.h>
 #include <uthash.h>
 
-#define PID_REUSE_TICKS 5u /* The kernel cannot cycle through all pids in so few clock ticks. */
+#define PID_REUSE_TICKS 5u    /* The kernel cannot cycle through all pids in so few clock ticks. */
+#define TICK_PIDS_MAX   4096u /* Nor can it start more processes in one tick. */
 
 /* exec(2) changes a process's name without notice, so a cached name expires.  It is valid for
  * half of the time for which it has not changed, within these bounds. */
@@ -617,18 +618,30 @@ enum process_end process_end_of(struct process_id id)
     return zombie_status(id, &status) ? end_of(status) : PROCESS_ENDED_WELL;
 }
 
+static bool is_root_for(uint32_t pid, uint32_t uid)
+{
+    FILE *map = proc_open(pid, "uid_map");
+    uint32_t inner, outer;
+    bool is_root = false;
+    while (map != NULL && !is_root && fscanf(map, "%u %u %*u", &inner, &outer) == 2)
+        is_root = inner == 0 && outer == uid;
+    if (map != NULL)
+        proc_close(map);
+    return is_root;
+}
+
 /* Check that the user `uid` may signal a process.  Return: as read_proc(), or -EPERM. */
 static int check_signal_permission(uint32_t pid, uint32_t uid)
 {
     char text[1024];
     uint32_t real, saved;
-    if (uid == 0)
+    if (uid == 0 || (uid == getuid() && uid == geteuid())) /* The kernel's own check suffices. */
         return 0;
     int r = read_proc(pid, "status", text, sizeof text);
     if (r < 0)
         return r;
     bool is_known = sscanf(proc_value(text, "Uid"), "%u %*u %u", &real, &saved) == 2;
-    return is_known && (uid == real || uid == saved) ? 0 : -EPERM;
+    return (is_known && (uid == real || uid == saved)) || is_root_for(pid, uid) ? 0 : -EPERM;
 }
 
 struct process_id process_seen_now(uint32_t pid)
@@ -637,12 +650,37 @@ struct process_id process_seen_now(uint32_t pid)
     return (struct process_id){pid, PROCESS_SEEN | clock_boot_ns(clock_system()) / tick_ns};
 }
 
+/* Return true if reading /proc/PID/stat could wait for a FLUSH. */
+static bool is_in_exec(uint32_t pid)
+{
+    struct proc_memory memory = proc_memory(pid);
+    return memory.total > 0 && memory.text == 0;
+}
+
+struct job_origin job_origin_now(uint32_t pid)
+{
+    char text[16] = "";
+    uint64_t ticks = process_seen_now(0).start - PROCESS_SEEN;
+    (void)proc_read(0, "../sys/kernel/ns_last_pid", text, sizeof text);
+    return (struct job_origin){ticks, (uint32_t)strtoul(text, NULL, 10),
+                               pid != 0 ? process_job_of((struct process_id){pid, 0}).session : 0};
+}
+
+bool process_started_since(uint32_t pid, struct job_origin origin)
+{
+    struct stat_line s;
+    if (is_in_exec(pid) || read_stat(pid, &s) < 0)
+        return true;
+    /* The subtraction also yields a large number for a PID that has wrapped around. */
+    return s.start != origin.ticks ? s.start > origin.ticks : origin.last_pid - pid > TICK_PIDS_MAX;
+}
+
 /* Check that `id` still runs.  Return: as read_running(). */
 static int check_running(struct process_id id, int pidfd)
 {
     struct stat_line s;
     /* A job's new child is likely to be in an exec, during which the read would block. */
-    if (process_seen_now(id.pid).start - id.start <= PID_REUSE_TICKS)
+    if (process_seen_now(id.pid).start - id.start <= PID_REUSE_TICKS || is_in_exec(id.pid))
         return pidfd_liveness(pidfd) == EXITED ? -ESRCH : 0;
     int r = read_running(id.pid, pidfd, &s);
     return r == 0 && !process_start_matches(id, s.start) ? -ESRCH : r;

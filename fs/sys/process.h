@@ -51,9 +51,25 @@ static inline bool process_start_matches(struct process_id id, uint64_t start)
  * only process_signal() accepts the result. */
 struct process_id process_seen_now(uint32_t pid);
 
+/* When and where a lock was requested.  All zeros for a lock from before version 0.7.0. */
+struct job_origin {
+    uint64_t ticks; /* Clock ticks since boot, as in the start time of a process. */
+    uint32_t
+        last_pid; /* The newest PID then, which orders the starts within a tick; 0 if unknown. */
+    uint32_t session;      /* Session ID of the requesting process. */
+    uint32_t n_in_session; /* For a lease: how many of its first successors were in that session. */
+};
+
+/* Return the origin of a request that the process or thread `pid` makes now.  `pid` may be 0. */
+struct job_origin job_origin_now(uint32_t pid);
+
+/* Return false only if a running process is known to have started before the origin. */
+bool process_started_since(uint32_t pid, struct job_origin origin);
+
 /* A process and its ancestors, nearest first, within the daemon's PID namespace. */
 struct lineage {
-    unsigned n; /* Number of valid `ids`; 0 if the process is unknown. */
+    struct job_origin origin; /* Only for leases_add(); the functions below do not set it. */
+    unsigned n;               /* Number of valid `ids`; 0 if the process is unknown. */
     /* Number of leading `ids` that may inherit the process's locks.  The first adoptive parent and
      * its ancestors may not. */
     unsigned n_successors;
@@ -167,7 +183,7 @@ void process_entry_finish(struct process_entry *p);
 enum process_end process_end_of(struct process_id id);
 
 /* Send a signal on behalf of the user `uid`.  As for kill(2), that user must be root, or the real
- * or saved user of the process.
+ * or saved user of the process.  Root of the process's user namespace counts as root.
  *
  * Return: 0; -ESRCH if the process has exited; -EPERM or -EACCES if the user or the daemon may not
  * signal it; another negative errno if a retry may succeed. */

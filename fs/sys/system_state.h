@@ -6,7 +6,13 @@
 
 bool system_has_systemd(void);
 
-/* Return true during a poweroff or reboot.  Runs systemctl(1), and can block for a few seconds. */
-bool system_is_stopping(void);
+enum system_state {
+    SYSTEM_UNKNOWN,
+    SYSTEM_RUNNING,
+    SYSTEM_STOPPING, /* A poweroff or reboot is in progress. */
+};
+
+/* Runs systemctl(1), and can block for 15 seconds. */
+enum system_state system_state(void);
 
 #endif

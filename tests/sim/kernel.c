@@ -209,12 +209,18 @@ int process_signal(struct process_id id, uint32_t uid, int number)
 }
 
 /* Simulated processes have no children and receive no signals. */
-bool job_note_close(struct id_list *heirs, uint32_t tid, bool is_thorough)
+bool job_note_close(struct heirs *heirs, uint32_t tid, bool is_thorough)
 {
     (void)heirs;
     (void)tid;
     (void)is_thorough;
     return false;
+}
+
+struct job_origin job_origin_now(uint32_t pid)
+{
+    (void)pid;
+    return (struct job_origin){.ticks = 1, .session = 1};
 }
 
 uint64_t job_fork_stamp(void)
