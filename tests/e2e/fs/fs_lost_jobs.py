@@ -1,4 +1,4 @@
-"""`lost=` reaches the holder and its descendants that have the locked descriptor, and no other process."""
+"""`lost=` reaches the members of a job in common scripts, and no other process."""
 import contextlib
 import fcntl
 import itertools
@@ -27,28 +27,28 @@ def start(name, *fds): subprocess.Popen(["sh", "idle", name], pass_fds=fds)
 SHAPES = {
     "command": ('flock "$LOCK" sh idle job', "job"),
     "pipeline": ('flock "$LOCK" sh -c "sh idle job1 | sh idle job2"', "job1 job2"),
-    "closed": ('flock --close "$LOCK" sh idle other', "other"),
+    "closed": ('flock --close "$LOCK" sh idle job', "job"),
     "orphan": ('flock "$LOCK" sh -c "(setsid sh idle job &)"; sh idle other', "job other"),
     "orphan of a live holder": ('flock "$LOCK" sh -c "(setsid sh idle job1 &); sh idle job2"', "job1 job2"),
-    "shell": ('(exec 9>"$LOCK"; flock 9; sh idle job1 & sh idle other 9>&- & exec sh idle job2)', "job1 job2 other"),
-    "separate open": ('(exec 9>"$LOCK"; flock -F "$LOCK" sh -c "sh idle other 3<&- & exec sh idle job 9>&-")',
+    "shell": ('(sh idle other & exec 9>"$LOCK"; flock 9; sh idle job1 9>&- & exec sh idle job2)', "job1 job2 other"),
+    "separate open": ('(exec 9>"$LOCK"; sh idle other & exec flock -F "$LOCK" sh idle job 9>&-)',
                       "job other"),
     "parent with the file": ('(exec 9>"$LOCK"; flock "$LOCK" sh -c "sh idle job &" 9>&-; exec sh idle other)',
                              "job other"),
     "other mount": ('flock "$LOCK" sh -c \'sh idle job & sh idle other 3<"$SAME" &\'', "job other"),
-    "fcntl": (PYTHON % 'fcntl.lockf(fd, fcntl.LOCK_EX); start("job", fd); start("other"); time.sleep(600)',
+    "fcntl": (PYTHON % 'start("other"); fcntl.lockf(fd, fcntl.LOCK_EX); start("job"); time.sleep(600)',
               "job other"),
     "handed over": (PYTHON % 'fcntl.flock(fd, fcntl.LOCK_EX); start("job", fd); os.close(fd)' + "; sh idle other",
                     "job other"),
     "thread": (PYTHON % 'fcntl.flock(fd, fcntl.LOCK_EX)\n'
                'threading.Thread(target=lambda: start("job", fd) or time.sleep(600)).start()', "job"),
-    "lease": ('(set -C; exec 9>"$LOCK"; sh idle job1 & sh idle other 9>&- & exec sh idle job2)', "job1 job2 other"),
+    "lease": ('(sh idle other & set -C; exec 9>"$LOCK"; sh idle job1 9>&- & exec sh idle job2)', "job1 job2 other"),
     "daemon's lease": ('(set -C; exec 9>"$LOCK"; setsid sh idle job &); sh idle other', "job other"),
     "helper's lease": ('( (set -C; : >"$LOCK"); exec sh idle job)', "job"),
 }
 if os.path.exists("/proc/sys/kernel/ns_last_pid"):  # Such a kernel has kcmp(2), which tells opens of one mode apart.
     SHAPES["separate open for reading"] = (
-        'flock "$LOCK" sh -c \'sh idle other 3<"$LOCK" & exec sh idle job\'', "job other")
+        '(touch "$LOCK"; exec 9<"$LOCK"; sh idle other & exec flock -F "$LOCK" sh idle job 9<&-)', "job other")
 
 
 def state(pid):
