@@ -1,10 +1,10 @@
 #include "fs/sys/blocked_threads.h"
 
 #include "raftstore/base/buf.h"
+#include "raftstore/base/proc.h"
 #include "raftstore/base/process_tree.h"
 
 #include <dirent.h>
-#include <fcntl.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -35,14 +35,8 @@ struct blocked_search {
 
 static bool is_in_request(pid_t thread)
 {
-    char path[64], text[256];
-    (void)snprintf(path, sizeof path, "/proc/%d/wchan", (int)thread);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return false;
-    ssize_t n = read(fd, text, sizeof text - 1);
-    (void)close(fd);
-    text[n > 0 ? n : 0] = '\0';
+    char text[256];
+    (void)proc_read((uint32_t)thread, "wchan", text, sizeof text);
     /* A compiler may inline the function that waits into one of its callers. */
     return strstr(text, "request_wait_answer") != NULL ||
            (strstr(text, "fuse_") != NULL && strstr(text, "request") != NULL);
