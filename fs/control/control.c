@@ -86,14 +86,9 @@ static void reply_entry(fuse_req_t req, enum control_file file)
 static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fuse_request_fs(req);
-    bool drops_name = lookup_repeat_drops_name(fs, parent, name);
     if (lookup_repeat_must_fail(fs, (uint32_t)fuse_req_ctx(req)->pid, parent)) {
         lost_walk_end(fs, fuse_req_ctx(req));
         (void)fs_reply_err(req, ETIMEDOUT);
-    } else if (drops_name) {
-        /* No program sees this error, so it must not look like a lost lock in the metrics. */
-        fuse_stats_reply(&fs->stats, fs->current.unique, ENOENT, clock_mono_ns(clock_system()));
-        (void)fs_reply_err(req, ESTALE);
     } else if (parent == INODE_ROOT && strcmp(name, LOCK_COMPONENT_RESERVED) == 0) {
         reply_entry(req, CONTROL_DIRECTORY);
     } else if (!is_ours(parent)) {

@@ -571,7 +571,7 @@ void inode_looked_up(struct inode *i)
 {
     if (i->kind == INODE_FREE && i->vacant_index < i->table->vacant_index)
         i->vacant_index = i->table->vacant_index;
-    i->name_cache = NAME_FOUND;
+    i->name_dropped = false;
     i->n_lookups++;
     inode_changed(i);
 }

@@ -35,10 +35,6 @@
 
 enum inode_kind { INODE_DIRECTORY, INODE_HOLD, INODE_FREE };
 
-/* The last reply about an inode's name (fs/core/lookup_repeat.h): an entry, a CREATE of the free name,
- * or an error after which the kernel may no longer cache the name. */
-enum name_cache { NAME_FOUND, NAME_CREATED, NAME_DROPPED };
-
 struct ownership {
     uint32_t uid, gid, perm;
 };
@@ -109,11 +105,13 @@ struct inode {
     /* Loop time at which fs/watch/inotify.c queued the inode to check whether a process watches
      * it, or 0. Not saved. */
     uint64_t known_ms;
-    uint64_t n_lookups;         /* The kernel's lookup count, which FORGET decrements. */
-    enum name_cache name_cache; /* Not saved. */
-    unsigned n_refs;            /* References from handles, requests and child inodes. */
-    UT_hash_handle hh;          /* By number. */
-    UT_hash_handle hh_path;     /* In inode_table.by_path, if inode_has_path(). */
+    uint64_t n_lookups; /* The kernel's lookup count, which FORGET decrements. */
+    /* A LOOKUP of the name has timed out since the last successful one, so an older kernel no longer
+     * caches the name (fs/core/lookup_repeat.h).  Not saved. */
+    bool name_dropped;
+    unsigned n_refs;        /* References from handles, requests and child inodes. */
+    UT_hash_handle hh;      /* By number. */
+    UT_hash_handle hh_path; /* In inode_table.by_path, if inode_has_path(). */
 
     /* Copy of the lock's status text, for sendfile(2) and splice(2). It is saved for a restarted
      * daemon with the handles that read it. */

@@ -4,7 +4,6 @@
 #include "fs/sys/kernel_lookup.h"
 
 #include <errno.h>
-#include <stdlib.h>
 
 /* The kernel rounds a cache timeout up to clock ticks and starts it when it processes the reply. */
 #define KERNEL_CACHE_SLACK_MS 100u
@@ -20,9 +19,9 @@ static bool drop_name(struct fs *fs, const char *path)
 {
     struct inode *i = inode_free_lock_at(&fs->inodes, path);
     i = i != NULL ? i : inode_directory_at(&fs->inodes, path);
-    bool was_cached = i != NULL && i->n_lookups > 0 && i->name_cache != NAME_DROPPED;
+    bool was_cached = i != NULL && i->n_lookups > 0 && !i->name_dropped;
     if (was_cached)
-        i->name_cache = NAME_DROPPED;
+        i->name_dropped = true;
     return was_cached && kernel_repeats_lookups();
 }
 
@@ -70,21 +69,4 @@ bool lookup_repeat_must_fail(struct fs *fs, uint32_t thread, uint64_t parent)
     last->thread = 0;
     return last->parent == parent && !client_in_touch(fs->client) &&
            (last->will_repeat || parent_was_uncached(fs, last));
-}
-
-bool lookup_repeat_drops_name(struct fs *fs, uint64_t parent, const char *name)
-{
-    struct inode *directory;
-    char *path;
-    if (inode_child(&fs->inodes, parent, name, &directory, &path) < 0)
-        return false;
-    struct inode *i = inode_free_lock_at(&fs->inodes, path);
-    free(path);
-    if (i == NULL || i->name_cache != NAME_CREATED)
-        return false;
-    /* If the rate limit has delayed this request past a loss, the next would look like a new call. */
-    bool drops = i->parent == directory && i->n_lookups > 0 && i->n_open == 0 && i->file_id == 0 &&
-                 !fs->current.is_retry && fs->current.unique > fs->life.loss_unique;
-    i->name_cache = drops ? NAME_DROPPED : NAME_FOUND;
-    return drops;
 }

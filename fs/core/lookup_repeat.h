@@ -52,11 +52,4 @@ void lookup_repeat_on_getattr(struct fs *fs, uint32_t thread);
  * The caller must then reply with ETIMEDOUT. */
 bool lookup_repeat_must_fail(struct fs *fs, uint32_t thread, uint64_t parent);
 
-/* Call for every LOOKUP.  Return: true if it revalidates a name that was free and has been closed.
- *
- * That name is probably free again.  After ENOENT, the kernel would drop it and look it up a second
- * time.  The caller must instead reply with ESTALE, which has the same effect without a query.  If
- * the kernel has just evicted the name, it repeats the system call. */
-bool lookup_repeat_drops_name(struct fs *fs, uint64_t parent, const char *name);
-
 #endif

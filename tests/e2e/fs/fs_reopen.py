@@ -1,12 +1,16 @@
-"""A name that was opened and closed before costs one query, and still shows every change."""
+"""A name that was opened and closed before behaves like any other name."""
+import ctypes
 import fcntl
 import os
+import socket
 
 from cluster import wait_for
 from gate import gated
 from mountlib import fails
+from races import attempt, check_all
 
 OPTIONS = None
+MS_NOSUID, MS_NODEV, MS_REMOUNT, IN_DELETE_SELF = 2, 4, 32, 0x400
 
 
 def lock(path):
@@ -20,15 +24,37 @@ def use(m, other, name):
     wait_for(lambda: not os.path.exists(other.path(name)))
 
 
-def test_reopening_a_free_name_sends_one_query():
-    with gated("dircache=1h") as (m, other, gate):
-        os.mkdir(other.path("d"))
-        for name in ("job", "d/job"):
-            for _ in range(5):
-                use(m, other, name)
-            assert gate.queried.count(name) == 5, gate.queried
-        with open(m.path(".holdfast", "metrics"), encoding="ascii") as metrics:
-            assert "ESTALE" not in metrics.read()
+def test_free_name_can_be_created_after_the_kernel_has_evicted_it():
+    libc = ctypes.CDLL(None)
+
+    def link(path):
+        os.close(os.open(path + ".tmp", os.O_CREAT | os.O_EXCL))
+        os.link(path + ".tmp", path)
+
+    def symlink(path):
+        os.symlink("text", path)
+
+    def bind(path):
+        with socket.socket(socket.AF_UNIX) as server:
+            server.bind(f"/proc/self/fd/{root}/{os.path.basename(path)}")  # The full path may be too long.
+
+    def check(create, expected):
+        path = m.path(create.__name__)
+        fd = os.open(path, os.O_CREAT)
+        # The watch keeps the inode, so the mount receives no FORGET when the remount evicts the name.
+        assert libc.inotify_add_watch(watches, b"/proc/self/fd/%d" % fd, IN_DELETE_SELF) >= 0
+        os.close(fd)
+        os.stat(m.path(".holdfast", "status"))  # The mount reads this request after the RELEASE.
+        assert libc.mount(None, m.dir.encode(), None, MS_REMOUNT | MS_NOSUID | MS_NODEV, None) == 0
+        assert (result := attempt(create, path)) == expected, result
+
+    with gated("dircache=1h") as (m, _other, _gate):
+        watches, root = libc.inotify_init(), os.open(m.dir, os.O_PATH)
+        try:
+            check_all(check, [(os.mkdir, "ok"), (link, "ok"), (symlink, "ok"), (os.mkfifo, "EPERM"), (bind, "EPERM")])
+        finally:
+            os.close(watches)
+            os.close(root)
 
 
 def test_closed_name_shows_what_another_mount_has_put_there():
