@@ -102,6 +102,7 @@ static bool continues(const struct lost_walk *w, const struct fuse_in_header *he
         return w->step != STEP_GETATTR_FAILED;
     case FUSE_GETATTR:
     case FUSE_GETXATTR:
+    case FUSE_LISTXATTR:
     case FUSE_OPEN:
     case FUSE_READLINK:
     case FUSE_RMDIR:

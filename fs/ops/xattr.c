@@ -52,6 +52,7 @@ static const char path_name[] = PREFIX "path";
  * mount. */
 static const char *const socket_names[] = {PREFIX "socket", PREFIX "socket_key"};
 
+/* A GETXATTR or LISTXATTR that waits for the state of a lock. */
 struct getxattr {
     struct fuse_request request;
     struct inode *inode; /* Holds a reference. */
@@ -131,6 +132,16 @@ static const Hf__Hold *find_hold(struct getxattr *g, const Hf__Node *node)
     return own != NULL ? own : first;
 }
 
+static struct getxattr *getxattr_new(fuse_req_t req, struct inode *inode, size_t size)
+{
+    struct getxattr *g = xcalloc(1, sizeof *g);
+    g->inode = inode;
+    inode_ref(inode);
+    g->size = size;
+    fuse_request_init(&g->request, req, NULL);
+    return g;
+}
+
 static void getxattr_free(struct getxattr *g)
 {
     inode_unref(&g->request.fs->inodes, g->inode);
@@ -207,33 +218,49 @@ void ops_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
         getxattr_other(req, inode, name, size);
         return;
     }
-    struct getxattr *g = xcalloc(1, sizeof *g);
-    g->inode = inode;
-    inode_ref(inode);
+    struct getxattr *g = getxattr_new(req, inode, size);
     name_access_caller(req, inode, NEEDS_READ, &g->credentials);
     g->what = what;
-    g->size = size;
-    fuse_request_init(&g->request, req, NULL);
     cluster_show(&g->request, target_of_inode(inode), SHOW_BRIEF, on_getxattr);
 }
 
-static void add_names(struct buf *out, const char *const *names, size_t n)
+static void reply_names(fuse_req_t req, const char *const *names, size_t n, size_t size)
 {
+    struct buf list = BUF_INIT;
     for (size_t i = 0; i < n; i++)
-        buf_add(out, names[i], strlen(names[i]) + 1);
+        buf_add(&list, names[i], strlen(names[i]) + 1);
+    reply_value(req, list.data, list.size, size);
+    buf_deinit(&list);
+}
+
+/* Only a held lock has attributes, and copy tools fail if they cannot read a listed one. */
+static void on_listxattr(void *arg, const struct client_reply *reply)
+{
+    struct getxattr *g = arg;
+    int error;
+    const Hf__Node *node = cluster_shown_node(reply, &error);
+    size_t n_names = 0;
+    if (node != NULL && find_hold(g, node) != NULL)
+        n_names = g->request.fs->options->files ? XATTR_COUNT : XATTR_REPORT;
+    fuse_req_t request = fuse_request_take(&g->request);
+    if (request != NULL && node == NULL)
+        (void)fs_reply_err(request, error);
+    else if (request != NULL)
+        reply_names(request, lock_names, n_names, g->size);
+    getxattr_free(g);
 }
 
 void ops_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
 {
-    const struct inode *inode = inode_get(&fuse_request_fs(req)->inodes, ino);
-    struct buf names = BUF_INIT;
-    if (ino == INODE_ROOT)
-        add_names(&names, root_names, sizeof root_names / sizeof root_names[0]);
-    else if (inode != NULL && inode->kind != INODE_DIRECTORY)
-        add_names(&names, lock_names,
-                  fuse_request_fs(req)->options->files ? XATTR_COUNT : XATTR_REPORT);
-    reply_value(req, names.data, names.size, size);
-    buf_deinit(&names);
+    struct inode *inode = inode_get(&fuse_request_fs(req)->inodes, ino);
+    if (ino == INODE_ROOT) {
+        reply_names(req, root_names, sizeof root_names / sizeof root_names[0], size);
+    } else if (inode == NULL || inode->kind == INODE_DIRECTORY || inode->type == S_IFLNK) {
+        reply_names(req, NULL, 0, size); /* The kernel refuses user attributes of symbolic links. */
+    } else {
+        struct getxattr *g = getxattr_new(req, inode, size);
+        cluster_show(&g->request, target_of_inode(inode), SHOW_BRIEF, on_listxattr);
+    }
 }
 
 static void on_ttl_set(struct lease_change *a, int error)
