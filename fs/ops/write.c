@@ -137,12 +137,14 @@ static void write_contents(struct write_call *w,
         finish(w, r, file_change_lost_errno(h->fs));
         return;
     }
-    /* A former holder's line may yet turn out to be a command. */
-    if (former == NULL || (w->plan.error != 0 && w->n_done != LINE_TAKEN)) {
-        discard_line(h);
-    } else if (w->n_done != LINE_TAKEN) {
+    /* A former holder's line may yet turn out to be a command.  In a line of text, the next word
+     * must not be taken for one. */
+    bool keeps_line = former != NULL ? w->plan.error == 0 : w->plan.ends_in_note;
+    if (w->n_done != LINE_TAKEN && keeps_line) {
         take_line(h, &w->plan);
         request_progress_set(h->fs, r->unique, LINE_TAKEN);
+    } else if (w->n_done != LINE_TAKEN) {
+        discard_line(h);
     }
     small_file_ops_write(fuse_request_hand_over(r), h, data, (off_t)w->offset, w->is_append);
     call_free(w);

@@ -134,9 +134,23 @@ static void leave_open(struct write_plan *p, struct bytes text, enum line_state 
 {
     p->next.state = state;
     buf_add(&p->next.text, text.data, text.size < OPEN_MAX ? text.size : OPEN_MAX);
+    if (text.size > OPEN_MAX) /* The last byte decides how the next write is read. */
+        p->next.text.data[OPEN_MAX - 1] = byte_at(text, text.size - 1);
 }
 
 /* ---- Open lines ---- */
+
+/* Return true if `data` is a note that follows a valid `renew` or `keep`, and no argument of it.
+ * A mistyped duration remains an error, and so does "release notes". */
+static bool is_note_after_command(struct bytes text, struct bytes data, struct bytes joined)
+{
+    struct written_command command, whole;
+    if (!parse(text, &command) || command.verb == COMMAND_RELEASE || parse(joined, &whole))
+        return false;
+    while (isblank(byte_at(data, 0)))
+        data = skip(data, 1);
+    return command.verb == COMMAND_KEEP || command.ttl_ms != 0 || !isdigit(byte_at(data, 0));
+}
 
 /* Return true if `data` belongs to the open line.  @joined: both together. */
 static bool
@@ -144,10 +158,15 @@ continues(const struct open_line *line, struct bytes data, struct bytes joined, 
 {
     struct bytes text = text_of(&line->text), last = last_part(text, isspace);
     struct written_command command;
-    if (text.size == 0 || verb_of(data) != COMMAND_NOTE)
+    bool follows_blank = isblank(byte_at(text, text.size - 1)) || isblank(byte_at(data, 0));
+    if (text.size == 0)
         return false;
+    if (verb_of(data) != COMMAND_NOTE)
+        return verb_of(text) == COMMAND_NOTE && follows_blank && !follows_seek;
     if (verb_of(text) == COMMAND_NOTE)
         return !follows_seek || is_undecided(text);
+    if (follows_blank && is_note_after_command(text, data, joined))
+        return false;
     if (line->state == LINE_WAITING || isspace(byte_at(data, 0)))
         return true;
     /* After a command that came whole, a number is a note, such as a process ID. */
@@ -297,6 +316,8 @@ void write_plan_of_write(const struct open_line *line,
         ret->error = EINVAL; /* A command in UTF-16 must not become a note. */
     if (is_oversized)
         ret->error = EFBIG;
+    ret->ends_in_note = verb_of(text_of(&ret->next.text)) == COMMAND_NOTE &&
+                        !is_undecided(last_part(text_of(&ret->next.text), is_newline));
     ret->starts_with_command |= is_command(first_line(text), starts_with(text, bytes_str(BOM)));
     buf_deinit(&joined);
 }

@@ -10,7 +10,8 @@
  * | the beginning of a verb               | once it is known to be a command or a note           |
  * | a note                                | each write as a note, and the whole line at its end  |
  *
- * A newline, fsync(2) or close(2) ends every wait.  A write that starts with a verb starts a line. */
+ * A newline, fsync(2) or close(2) ends every wait.  A write that starts with a verb starts a line,
+ * unless a blank separates that verb from the text of an open note. */
 #ifndef HOLDFAST_FS_OPS_WRITE_LINES_H
 #define HOLDFAST_FS_OPS_WRITE_LINES_H
 
@@ -34,6 +35,7 @@ struct write_plan {
     size_t n_steps;
     struct open_line next;    /* The descriptor's line after the call. */
     bool starts_with_command; /* The first line is a command, which may be invalid or incomplete. */
+    bool ends_in_note;        /* The write leaves a line open that cannot become a command. */
     bool renews;              /* Any line is `renew` or `keep`. */
 };
 

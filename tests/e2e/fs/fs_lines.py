@@ -35,11 +35,18 @@ WRITES = [
     ([b"one\r\nrelease notes\ntw", b"o\n"], 600, r"one\x0arelease notes\x0atwo"),
     ([b"re", b"port\n"], 600, "report"),
     ([b"\n"], 600, ""),
+    ([b"building ", b"release", b"\n"], 600, "building release"),
+    ([b"building", b" release\n"], 600, "building release"),
+    ([b"next: ", b"renew 900s\n"], 600, "next: renew 900s"),
+    ([b"renew 900s ", b"my note"], 900, "my note"),
+    ([b"renew 900s ", b"10.0.0.1\n"], 900, "10.0.0.1"),
 ]
 INVALID = [
     ([b"note\nrenew 90x\n"], "EINVAL"),
     ([b"renew 900s\nrenew soon\n"], "EINVAL"),
     ([b"renew ", b"90", b"x"], "EINVAL"),
+    ([b"renew ", b"90x\n"], "EINVAL"),
+    ([b"release ", b"notes\n"], "EINVAL"),
     ([b"renew ", b"90", b"\n"], "EPERM"),
     (["renew 900s".encode("utf-16")], "EINVAL"),
     ([b"renew 900s\n" + b"n" * 257], "EFBIG"),
@@ -105,6 +112,18 @@ def test_small_file_keeps_lines_that_look_like_commands(m):
     with open(m.path("small"), "w+b", buffering=0) as f:
         f.writelines(pieces)
         assert os.pread(f.fileno(), 100, 0) == b"".join(pieces)
+
+
+def test_word_in_a_line_of_a_locked_file_does_not_release_the_lock(m):
+    for start in b"building ", b"x" * 2000 + b" ":
+        with open(path := m.path("locked"), "wb", buffering=0) as f:
+            fcntl.flock(f, fcntl.LOCK_EX)
+            f.writelines([start, b"release", b"\n"])
+            with open(path, "rb") as other, fails("EAGAIN"):
+                fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(f, fcntl.LOCK_UN)
+        with open(path, "rb") as f:
+            assert f.read() == start + b"release\n"
 
 
 def test_divided_command_of_another_host_waits_for_its_token(_):
