@@ -138,6 +138,7 @@ fs_logic_sources = files(
   'ops/mkdir_rmdir.c',
   'ops/read.c',
   'ops/write.c',
+  'ops/write_draft.c',
   'ops/link.c',
   'ops/flock_fcntl.c',
   'ops/getattr.c',

@@ -40,6 +40,8 @@ static void pack(const struct saved *s, struct buf *out)
     m.parent_id = h->parent_id;
     m.is_published = h->is_published;
     m.is_private = h->is_private;
+    m.draft_state = (uint32_t)h->draft_state;
+    m.draft = pack_binary(bytes_of(h->draft.data, h->draft.size));
     m.grace_ms = h->grace_ms;
     m.uid = h->uid;
     m.moved_index = h->moved_index;

@@ -71,6 +71,7 @@ static void lease_free(struct lease *h)
         TAILQ_REMOVE(&t->ended[h->lost], h, in_ended);
         t->n_ended[h->lost]--;
     }
+    buf_deinit(&h->draft);
     free(h->moves_to);
     free(h->successors);
     free(h);

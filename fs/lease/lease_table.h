@@ -41,6 +41,14 @@ struct lease_path;
 struct lock_owner;
 struct succession;
 
+/* What a lease's file contains if its creator turns it into a small file (fs/ops/write_draft.h).  The
+ * values are saved. */
+enum lease_draft_state {
+    DRAFT_NONE,     /* The note. */
+    DRAFT_EXACT,    /* The bytes in lease.draft. */
+    DRAFT_TOO_LONG, /* Unknown, so the lease cannot become a file. */
+};
+
 struct lease {
     struct saved saved; /* Must be first. */
     uint64_t token;     /* Fencing token; the hash key. */
@@ -70,8 +78,10 @@ struct lease {
     /* The lease's file was renamed to its final name, so the file stays after the holder exits,
      * unless a signal killed the holder. */
     bool is_published;
-    bool holder_killed;    /* A signal killed the holder.  Set for on_holder_gone(). */
-    uint64_t file_id;      /* ID of the file that the lease is on, or that it will become. */
+    bool holder_killed; /* A signal killed the holder.  Set for on_holder_gone(). */
+    uint64_t file_id;   /* ID of the file that the lease is on, or that it will become. */
+    enum lease_draft_state draft_state;
+    struct buf draft;
     uint64_t made_boot_ns; /* Acquisition time.  Not saved: 0 after a daemon restart. */
     /* Directory ID of a lease that a `keep` command has taken over, and that may have no inode;
      * otherwise 0.  The inode of any other lease lasts as long as the lease. */

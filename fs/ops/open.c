@@ -5,6 +5,7 @@
 #include "fs/core/reply.h"
 #include "fs/file/handle.h"
 #include "fs/file/name_access.h"
+#include "fs/file/permission.h"
 #include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
 #include "fs/loss/fence.h"
@@ -15,6 +16,7 @@
 #include "fs/ops/small_file_change.h"
 #include "fs/ops/small_file_ops.h"
 #include "fs/ops/write.h"
+#include "fs/ops/write_draft.h"
 #include "fs/sys/job.h"
 #include "fs/view/attr.h"
 #include "fs/watch/inotify.h"
@@ -60,6 +62,8 @@ static bool reply_create(struct lease_acquire *a, struct inode *inode, struct le
     }
     if (fs->options->files)
         referent_apply(handle, ON_NARROW);
+    else if (l != NULL)
+        draft_truncate(l, 0);
     return ops_reply_create(request, handle, a->fi, attr_timeout_s(fs, inode));
 }
 
@@ -124,6 +128,9 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         (void)fs_reply_err(req, error);
         return;
     }
+    struct lease *lease = inode_is_lease(inode) ? leases_find(&fs->leases, inode->id) : NULL;
+    if ((fi->flags & O_TRUNC) != 0 && draft_is_kept(lease) && permission_for_lease(req, lease))
+        draft_truncate(lease, 0);
     /* Attributes of an open file must not be cached. */
     if (inode->file_id != 0 && inode->n_open == 1)
         fs_notify_attr_changed(fs, inode->number);

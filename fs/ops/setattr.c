@@ -10,6 +10,7 @@
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"
 #include "fs/ops/small_file_ops.h"
+#include "fs/ops/write_draft.h"
 #include "fs/view/attr.h"
 
 #include <errno.h>
@@ -124,8 +125,13 @@ void ops_setattr(
         lease_change_start(req, &target, handle, &renew, ino, on_touched);
         return;
     }
-    if (error != 0)
+    if (error != 0) {
         (void)fs_reply_err(req, error);
-    else
-        attr_reply(req, inode, 0);
+        return;
+    }
+    struct lease *lease =
+        inode_is_lease(inode) ? leases_find(&fuse_request_fs(req)->leases, inode->id) : NULL;
+    if ((to_set & FUSE_SET_ATTR_SIZE) != 0 && draft_is_kept(lease))
+        draft_truncate(lease, (uint64_t)attr->st_size);
+    attr_reply(req, inode, 0);
 }

@@ -8,6 +8,7 @@
 #include "fs/flock/name_lock.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"
+#include "fs/ops/write_draft.h"
 #include "fs/sys/open_files.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/protocol.h"
@@ -439,6 +440,10 @@ bool small_file_ops_setattr(
          * the file for others, as install(1) does, so the lease becomes an ordinary file. A script
          * that runs chmod(1) in a child process only shares its lock file, and keeps the lease. */
         if (is_creator(c, lease) && lease->n_adopters == 0 && lease->use == LEASE_UNPINNED) {
+            if (lease->draft_state == DRAFT_TOO_LONG) {
+                file_change_end(c, EFBIG);
+                return true;
+            }
             leases_leaving(lease);
             c->context = command.token = lease->token;
             command.flags |=
@@ -446,6 +451,12 @@ bool small_file_ops_setattr(
         }
     }
     fill_attributes(c, attr, to_set, &command);
+    if ((command.flags & LOCK_F_LEAVE) != 0 && draft_is_kept(lease)) {
+        buf_add(&c->text, lease->draft.data, lease->draft.size);
+        command.flags |= LOCK_F_CUT;
+        if (command.mtime_ns == 0) /* cp -p has already set the time. */
+            command.mtime_ns = inode->time_ns;
+    }
     file_change_send(c, &command);
     return true;
 }

@@ -9,6 +9,7 @@
 #include "fs/ops/ops.h"
 #include "fs/ops/small_file_change.h"
 #include "fs/ops/small_file_ops.h"
+#include "fs/ops/write_draft.h"
 #include "fs/ops/write_lines.h"
 #include "fs/sys/open_files.h"
 #include "raftstore/base/log.h"
@@ -29,11 +30,11 @@ struct write_call {
     struct handle *handle;       /* Holds a reference. */
     struct write_plan plan;
     size_t n_done;
-    size_t size;      /* Of a WRITE; otherwise 0. */
-    uint64_t offset;  /* Of a WRITE. */
-    bool skips_notes; /* The lease is gone, which the error of a command reports better. */
-    /* The data, if it is a note only because a lease has the descriptor's name. */
-    struct buf contents;
+    size_t size;          /* Of a WRITE; otherwise 0. */
+    uint64_t offset;      /* Of a WRITE. */
+    bool skips_notes;     /* The lease is gone, which the error of a command reports better. */
+    struct buf data;      /* Of a WRITE. */
+    bool may_be_contents; /* The data is a note only because a lease has the descriptor's name. */
     bool is_append;
 };
 
@@ -50,7 +51,7 @@ static struct write_call *call_new(fuse_req_t req, struct handle *h)
 static void call_free(struct write_call *w)
 {
     write_plan_deinit(&w->plan);
-    buf_deinit(&w->contents);
+    buf_deinit(&w->data);
     handle_unref(w->request.fs, w->handle);
     free(w);
 }
@@ -72,6 +73,12 @@ static void discard_line(struct handle *h)
     handle_changed(h);
 }
 
+static struct lease *lease_of(const struct handle *h)
+{
+    struct target target = target_of_inode(h->inode);
+    return handle_lease(h) != NULL ? h->lease : target_lease(h->fs, &target);
+}
+
 /* Reply to `r`, which has the call's FUSE request, and free the call. */
 static void finish(struct write_call *w, struct fuse_request *r, int error)
 {
@@ -85,17 +92,14 @@ static void finish(struct write_call *w, struct fuse_request *r, int error)
     else if (!keeps_line)
         discard_line(h);
     if (error == 0 && w->size > 0) {
+        struct lease *lease = lease_of(h);
+        if (draft_is_kept(lease) && (lease == h->lease || fuse_request_owns(r, lease)))
+            draft_write(lease, bytes_of(w->data.data, w->size), w->offset, w->is_append);
         h->report_start = w->offset + w->size;
         (void)fs_reply_write(fuse_request_take(r), w->size);
     }
     fuse_request_reply_errno(r, error);
     call_free(w);
-}
-
-static const struct lease *lease_of(const struct handle *h)
-{
-    struct target target = target_of_inode(h->inode);
-    return handle_lease(h) != NULL ? h->lease : target_lease(h->fs, &target);
 }
 
 /* Return true if the descriptor must not reach the lease that is at its name now. */
@@ -120,12 +124,10 @@ static const struct lease *former_lease(const struct write_call *w)
 }
 
 /* Store the data of a write that has no command in a small file. */
-static void write_contents(struct write_call *w,
-                           struct fuse_request *r,
-                           const struct lease *former,
-                           struct bytes data)
+static void write_contents(struct write_call *w, struct fuse_request *r, const struct lease *former)
 {
     struct handle *h = w->handle;
+    struct bytes data = bytes_of(w->data.data, w->size);
     /* The first bytes of a renewal must not leave a file at the name of an expired lease. */
     bool begins_command = former != NULL && !former->left && h->inode->file_id == 0 &&
                           w->plan.n_steps == 0 && w->plan.next.state == LINE_WAITING;
@@ -160,9 +162,8 @@ static void on_step_done(struct lease_change *a, int error)
     bool is_free = error == ENOENT && w->n_done == 0 && a->token == 0 && lease_of(h) == NULL &&
                    referent_is(h, REFERENT_NAME) && fuse_request_waiting(&a->request);
     w->n_done++;
-    if (is_free && w->contents.size > 0)
-        write_contents(w, &a->request, former_lease(w),
-                       bytes_of(w->contents.data, w->contents.size));
+    if (is_free && w->may_be_contents)
+        write_contents(w, &a->request, former_lease(w));
     else if (error != 0)
         finish(w, &a->request, error);
     else
@@ -275,16 +276,17 @@ void ops_write(fuse_req_t req,
         fuse_request_lineage(&w->request, &(struct lineage){0});
     const struct lease *former = former_lease(w);
     w->is_append = is_append;
-    if (lease_of(h) != NULL && !inode_is_lease(h->inode) && !w->plan.starts_with_command &&
-        !w->plan.renews && h->line.state == LINE_NONE && fs_has_files_at(fs, h->inode->path))
-        buf_add(&w->contents, data, size);
+    buf_add(&w->data, data, size);
+    w->may_be_contents = lease_of(h) != NULL && !inode_is_lease(h->inode) &&
+                         !w->plan.starts_with_command && !w->plan.renews &&
+                         h->line.state == LINE_NONE && fs_has_files_at(fs, h->inode->path);
     if (w->n_done != LINE_TAKEN &&
         (lease_of(h) != NULL || w->plan.starts_with_command ||
          !fs_has_files_at(fs, h->inode->path) ||
          (w->plan.renews && (former != NULL || inode_is_lease(h->inode)))))
         run(w, former);
     else
-        write_contents(w, &w->request, former, bytes_of(data, size));
+        write_contents(w, &w->request, former);
 }
 
 static bool end_line(fuse_req_t req, struct handle *h, bool is_flush)

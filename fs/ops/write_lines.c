@@ -215,6 +215,9 @@ static void add_open_note(struct write_plan *p, struct bytes note, struct bytes 
         piece.size > 0 ? piece : bytes_of(note.data, note.size - (waits ? line.size : 0));
     if (!consists_of(shown, " \t\r\n"))
         add_note(p, shown, false);
+    /* Blanks set no note, but a copy of them must fail here: mv(1) ignores the error of its chmod. */
+    if (is_undecided(line) && note.size > OPEN_MAX)
+        p->error = EFBIG;
     leave_open(p, note, waits ? LINE_WAITING : LINE_DONE);
 }
 

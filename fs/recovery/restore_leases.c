@@ -58,6 +58,8 @@ static void restore_one(struct lease_table *t, const struct found_lease *f)
     h->parent_id = m->parent_id;
     h->is_published = m->is_published;
     h->is_private = m->is_private;
+    h->draft_state = (enum lease_draft_state)m->draft_state;
+    buf_add(&h->draft, m->draft.data, m->draft.len);
     h->grace_ms = m->grace_ms;
     h->uid = m->uid;
     h->moved_index = m->moved_index;
