@@ -19,10 +19,12 @@ static struct lock_owner *find_locker(const struct fs *fs, uint64_t number)
 int reply_replay_error(struct fs *fs, const struct reply_grant *grant)
 {
     const struct lock_owner *l = grant->lock_owner != 0 ? find_locker(fs, grant->lock_owner) : NULL;
+    /* The caller has never seen this lock, and the call has had an effect: its descriptor is lost.
+     * Only ETIMEDOUT allows for that. */
     if (l != NULL && l->adopted != NULL)
-        return lease_is_live(l->adopted) ? 0 : ESTALE;
+        return lease_is_live(l->adopted) ? 0 : ETIMEDOUT;
     if (grant->lock_owner != 0)
-        return l != NULL && !l->lost && client_session_live(fs->client) ? 0 : ESTALE;
+        return l != NULL && !l->lost && client_session_live(fs->client) ? 0 : ETIMEDOUT;
     struct lease *h = grant->lease != 0 ? leases_find(&fs->leases, grant->lease) : NULL;
     if (grant->lease == 0 || (h != NULL && (h->left || lease_is_live(h))))
         return 0;

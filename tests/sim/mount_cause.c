@@ -405,7 +405,7 @@ static bool explains_creation(const struct refusal *r, int error)
 }
 
 /* Return true if a daemon may have granted a lock on a lease of its mount and died before its reply,
- * and that lease has ended since.  Such locks end with the lease, so the descriptor has lost one. */
+ * and that lease has ended since.  The reply is then lost with the lock. */
 static bool may_have_lost_unreported_lock(const struct refusal *r)
 {
     return r->object.is_lease &&
@@ -417,8 +417,9 @@ static bool explains_lock(const struct refusal *r, int error)
 {
     const struct process *p = r->process;
     if (error == ESTALE)
-        return may_have_lost_hold(r) || may_have_lost_unreported_lock(r) ||
-               (!p->files[0].outlives_name && is_removed(r));
+        return may_have_lost_hold(r) || (!p->files[0].outlives_name && is_removed(r));
+    if (error == ETIMEDOUT)
+        return may_have_lost_unreported_lock(r);
     if (error == EAGAIN && p->first_level < LOCK_LEVEL_IDENTITY &&
         had(r, r->object, FACT_FILE, has_links))
         return true;

@@ -214,7 +214,8 @@ bool process_has_cause(const struct process *p, const struct call_record *r, int
         return r->was_signaled;
     case ETIMEDOUT:
         return may_time_out(p, r) || may_lose_session(p, r) || may_lose_fence(p, r) ||
-               may_outlast_lease(p, r) || p->may_lose_response || may_be_stale_after_crash(p, r);
+               may_outlast_lease(p, r) || p->may_lose_response || may_be_stale_after_crash(p, r) ||
+               process_explains(p, r, ETIMEDOUT);
     case EOPNOTSUPP:
         return r->level < LOCK_LEVEL_IDENTITY;
     case ENOLCK:
