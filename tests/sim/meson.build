@@ -95,7 +95,6 @@ foreach name, args : {
   'sim-quick-renamed-report': ['--seeds', '8604037-8604037', '--mounts'],
   'sim-quick-late-binding': ['--seeds', '8607416-8607416', '--mounts'],
   'sim-quick-vacated-write': ['--seeds', '8608991-8608991', '--mounts'],
-  'sim-quick-unreported-lock': ['--seed', '17987930510238', '--mounts'],
   'sim-quick-lasting': ['--seeds', '1-30', '--lasting'],
 }
   test(name, sim_exe, args: args, suite: 'sim', priority: 10, timeout: 180)

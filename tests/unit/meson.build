@@ -63,6 +63,10 @@ unit_tests = {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
     'objects': mount_holdfast.extract_objects('core/inode.c', 'core/inode_record.c'),
   },
+  'fs_reply_replay': {
+    'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
+    'objects': mount_holdfast.extract_objects('recovery/reply_replay.c'),
+  },
   'fs_write_lines': {'deps': [fs_dep]},
   'fs_saved': {
     'deps': [wire_dep, saved_pb_dep],
