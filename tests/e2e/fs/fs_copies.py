@@ -111,7 +111,8 @@ def test_listxattr_names_exactly_the_attributes_that_exist(_):
                     fcntl.flock(file, operation)
                 os.unlink(m.path("removed"))
                 held = [m.path("lease"), m.path("directory.lock"), m.path("locked"), locked.fileno()]
-                for target in *held, m.path("symlink"), m.path("small"), *(f.fileno() for f in (unlocked, removed, free)):
+                not_held = [m.path("symlink"), m.path("small"), unlocked.fileno(), removed.fileno(), free.fileno()]
+                for target in held + not_held:
                     follows = {"follow_symlinks": isinstance(target, int)}
                     results = {attempt(lambda: os.getxattr(target, name, **follows))
                                for name in os.listxattr(target, **follows)}
