@@ -5,6 +5,7 @@
 
 #define BYTES_PER_UNIT  32u  /* Of paths and other text that a command examines or copies. */
 #define VISITS_PER_UNIT 4u   /* Of holds that a search only reads. */
+#define LINKS_PER_UNIT  32u  /* Of queued requests that a search only reads. */
 #define TREE_WORK       128u /* Of a search for conflicts below a tree lock. */
 
 static uint64_t session_work(const struct lock_table *t, uint64_t session_id)
@@ -53,6 +54,17 @@ static uint64_t target_work(const struct lock_table *t, const struct lock_comman
     return releases ? release_work(n, c->owner) : n->contention->n_holds / VISITS_PER_UNIT;
 }
 
+/* The queue is searched again for waiters that the canceled one has blocked. */
+static uint64_t cancel_work(const struct lock_table *t, const struct lock_command *c)
+{
+    const struct session *s = session_find(t, c->session_id);
+    const struct waiter *w = s != NULL ? waiter_find(s, c->cancel_seq) : NULL;
+    uint64_t work = 0;
+    for (unsigned i = 0; w != NULL && i < w->n_paths; i++)
+        work += w->links[i].node->contention->n_links / LINKS_PER_UNIT;
+    return work;
+}
+
 unsigned lock_estimate_work(const struct lock_table *t, const struct lock_command *c)
 {
     uint64_t work = 1 + c->n_paths * c->n_paths / 4 + c->absent_owners.size / BYTES_PER_UNIT;
@@ -62,6 +74,8 @@ unsigned lock_estimate_work(const struct lock_table *t, const struct lock_comman
         work += session_work(t, c->session_id);
     else if (c->op == LOCK_OP_BREAK && c->target_session != 0)
         work += session_work(t, c->target_session);
+    else if (c->op == LOCK_OP_CANCEL)
+        work += cancel_work(t, c);
     else
         work += target_work(t, c);
     return work < LOCK_WORK_MAX ? (unsigned)work : LOCK_WORK_MAX;
