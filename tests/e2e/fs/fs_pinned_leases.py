@@ -167,7 +167,7 @@ def test_descriptor_with_a_lost_lock_accepts_no_command():
         pinned(a)
         fcntl.flock(fd, TRY)
         race.break_lock(a, "job")
-        wait_until(lambda: attempt(os.fsync, fd) == "ESTALE")
+        wait_for(lambda: attempt(os.fsync, fd) == "ESTALE")
         later = pinned(a)
         assert [attempt(os.write, fd, text) for text in (b"renew", b"release")] == ["ESTALE"] * 2
         os.fsync(later)
