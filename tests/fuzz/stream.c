@@ -117,6 +117,11 @@ struct buf *stream_out(struct stream *s)
     return &s->out;
 }
 
+void stream_try_write(struct stream *s)
+{
+    (void)s; /* The next flush takes the output. */
+}
+
 size_t stream_pending_bytes(const struct stream *s)
 {
     return s->out.size;
