@@ -199,7 +199,8 @@ def start_sshd(directory, job):
     key, port = directory / "key", free_ports(1)[0]
     os.makedirs("/run/sshd", exist_ok=True)
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
-    sshd = subprocess.Popen(["/usr/sbin/sshd", "-D", "-f", "/dev/null", "-h", key, "-o", f"ListenAddress=127.0.0.1:{port}",
+    sshd = subprocess.Popen(["/usr/sbin/sshd", "-D", "-f", "/dev/null", "-h", key,
+                             "-o", f"ListenAddress=127.0.0.1:{port}",
                              "-o", f"AuthorizedKeysFile={key}.pub", "-o", "StrictModes=no", "-o", "UsePAM=yes"],
                             start_new_session=True)
     ssh = ["ssh", "-q", "-F", "/dev/null", "-i", key, "-p", str(port), "-o", "StrictHostKeyChecking=no",

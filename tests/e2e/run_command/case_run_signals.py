@@ -220,7 +220,8 @@ def each_signal_arrives_once(row, target):
 def exclusion_cells():
     """Every job gets the signals that cannot be caught, and the jobs share the others."""
     random, targets = rng("run_signals"), ("run", "group", *HELPERS)
-    return [*((row, target, number) for row in JOBS for target in targets for number in (signal.SIGKILL, signal.SIGSTOP)),
+    return [*((row, target, number) for row in JOBS for target in targets
+              for number in (signal.SIGKILL, signal.SIGSTOP)),
             *((row, "terminal", key) for row in JOBS for key in ("Ctrl-C", "Ctrl-Z")),
             *((random.choice(list(JOBS)), target, number) for number in CATCHABLE
               for target in ("run", "group", random.choice(HELPERS)))]
