@@ -98,6 +98,7 @@ def check_trees(event, options, cause, first_seed):
             trees += [stack.enter_context(random_tree(race, seed)) for seed in seeds[begin:begin + BATCH]]
             if begin // BATCH % 3 == 2:
                 kill(race.mounts[0])
+                race.settle()
             cause(race, trees)
             time.sleep(WINDOW_S)
             for tree in trees:

@@ -24,7 +24,8 @@ class Plan:
         self.changes = rng.choice(("nothing", "group", "session", "user"))
         self.from_thread = rng.random() < 0.4
         self.on_sigterm = rng.choice(("dies", "dies", "ignores", "forks"))
-        self.end = rng.choice(("waits", "waits", "ends its main thread", "exits" if has_descriptor else "waits"))
+        may_exit = has_descriptor and depth > 0  # A child then keeps the lock.
+        self.end = rng.choice(("waits", "waits", "ends its main thread", "exits" if may_exit else "waits"))
         self.children = [Plan(rng, depth - 1, has_descriptor, self.end == "exits")
                          for _ in range(rng.randint(1, 2) if depth > 0 else 0)]
 
