@@ -19,21 +19,24 @@ from cluster import wait_for
 from fs_survives import kill
 from mountlib import free_ports
 from races import SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, racing
+from run_command.terminal_job import status_of
 from seed import SEED
 
 # seconds: 60
 OPTIONS = None
 N_TREES = int(os.environ.get("HOLDFAST_TEST_TREES", "14"))
 BATCH = 14
+SIGKILL_BIT = 1 << (signal.SIGKILL - 1)
 GRACE = "lost=TERM,grace=1s,allow_other"
 
 
 def is_working(pid):
-    """Return false if the process has exited, or has SIGKILL pending and so runs no more of its code."""
+    """Return false if the process runs no more of its code: each thread is exiting, or has SIGKILL pending."""
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        status = dict(line.partition(":\t")[::2] for line in Path(f"/proc/{pid}/status").read_text().splitlines())
-        is_killed = int(status["ShdPnd"], 16) >> (signal.SIGKILL - 1) & 1
-        return not is_killed and (status["State"][0] not in "ZX" or int(status["Threads"]) > 1)
+        for thread in os.listdir(f"/proc/{pid}/task"):
+            status = status_of(f"{pid}/task/{thread}")
+            if "VmSize" in status and not (int(status["ShdPnd"], 16) | int(status["SigPnd"], 16)) & SIGKILL_BIT:
+                return True
     return False
 
 
