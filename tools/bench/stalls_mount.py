@@ -382,8 +382,8 @@ def write_rows() -> Iterator[Row]:
             steps = write(os.O_EXCL if target == "a lease" else 0, data, -error or n_written or len(data))
             return row(f"write {len(data):,} bytes of {what} to {target}", "write", steps, options)
 
-        # The mount ignores trailing blanks, and joins consecutive renewals.
-        largest = {"blanks": LINES_MAX, "renew lines": LINES_MAX,
+        # An unfinished line of blanks may be longer than a note.  The mount joins consecutive renewals.
+        largest = {"blanks": 2 * NOTE_MAX + 8, "renew lines": LINES_MAX,
                    "notes and commands": COMMANDS_MAX // 2 * len(pattern)}.get(what, NOTE_MAX)
         yield case("a lease", largest)
         yield case("a lease", largest + 2 * len(pattern), errno.EFBIG)
