@@ -659,10 +659,13 @@ static bool is_in_exec(uint32_t pid)
 
 struct job_origin job_origin_now(uint32_t pid)
 {
-    char text[16] = "";
+    char text[96];
     uint64_t ticks = process_seen_now(0).start - PROCESS_SEEN;
-    (void)proc_read(0, "../sys/kernel/ns_last_pid", text, sizeof text);
-    return (struct job_origin){ticks, (uint32_t)strtoul(text, NULL, 10),
+    /* Not every kernel has the first file.  The second ends with the same number. */
+    if (proc_read(0, "../sys/kernel/ns_last_pid", text, sizeof text) <= 0)
+        (void)proc_read(0, "../loadavg", text, sizeof text);
+    const char *last = strrchr(text, ' ');
+    return (struct job_origin){ticks, (uint32_t)strtoul(last != NULL ? last : text, NULL, 10),
                                pid != 0 ? process_job_of((struct process_id){pid, 0}).session : 0};
 }
 
