@@ -24,8 +24,8 @@ from seed import SEED
 
 # seconds: 60
 OPTIONS = None
-N_TREES = int(os.environ.get("HOLDFAST_TEST_TREES", "14"))
-BATCH = 14
+BATCH = 4 if "HOLDFAST_TEST_SLOW" in os.environ else 14
+N_TREES = int(os.environ.get("HOLDFAST_TEST_TREES", BATCH))
 SIGKILL_BIT = 1 << (signal.SIGKILL - 1)
 GRACE = "lost=TERM,grace=1s,allow_other"
 

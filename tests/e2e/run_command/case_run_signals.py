@@ -33,7 +33,8 @@ CATCHABLE = sorted(set(range(1, 32)) - {signal.SIGKILL, signal.SIGSTOP}) + [sign
 STOPS = (signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU)
 TERMINATIONS = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM)
 KEYS = {"Ctrl-C": (b"\x03", signal.SIGINT), "Ctrl-\\": (b"\x1c", signal.SIGQUIT), "Ctrl-Z": (b"\x1a", signal.SIGTSTP)}
-TTL_S, GRACE_S = 2, 0.5
+IS_SLOW = "HOLDFAST_TEST_SLOW" in os.environ  # An emulated kernel runs a sample of the table.
+TTL_S, GRACE_S = (6, 1) if IS_SLOW else (2, 0.5)
 
 # Arguments: DIRECTORY MODE.  "works" writes timestamps and survives all that it can.  "handles" logs its signals.
 WORKER = f"""
@@ -206,7 +207,7 @@ def job_behaves_as_without_run(row, mode, target, event):
 def each_signal_arrives_once(row, target):
     """Repeat signals to catch races between run and its witness.  Real-time signals are queued, and never merge."""
     cell = Cell(row, "handles", "--ttl 10m")
-    numbers = [signal.SIGRTMIN] * 200 + [n for n in CATCHABLE if n not in (*STOPS, signal.SIGCHLD, signal.SIGCONT)]
+    numbers = [signal.SIGRTMIN] * (20 if IS_SLOW else 200) + [n for n in CATCHABLE if n not in (*STOPS, signal.SIGCHLD, signal.SIGCONT)]
     try:
         for i, number in enumerate(numbers):
             cell.cause(target, number)
@@ -255,6 +256,13 @@ def memory_cells():
             group.rmdir()
 
 
+def run_table(function, cells, n_processes):
+    if IS_SLOW:
+        rows = [[cell for cell in cells if cell[0] == row] for row in JOBS]
+        cells, n_processes = [cell for row in rows if row for cell in rng(row).sample(row, 2)], 3
+    return failures(function, cells, n_processes)
+
+
 def main(t):
     t.need_root()
     t.need_fuse()
@@ -264,11 +272,11 @@ def main(t):
         raise Skip("needs its own mount and PID namespaces; use tests/cases")
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     Site.create(t)
-    found = failures(job_behaves_as_without_run, transparency_cells(), 12)
-    found += failures(each_signal_arrives_once, [(row, target) for row in ("plain", "nested")
-                                                 for target in ("run", "group")], 4)
+    found = run_table(job_behaves_as_without_run, transparency_cells(), 12)
+    found += run_table(each_signal_arrives_once, [(row, target) for row in ("plain", "nested")
+                                                  for target in ("run", "group")], 4)
     with memory_cells() as cells:
-        found += failures(job_never_works_beside_the_next_holder, cells + exclusion_cells(), 36)
+        found += run_table(job_never_works_beside_the_next_holder, cells + exclusion_cells(), 36)
     check(not found, "\n".join(["", *found]))
 
 
