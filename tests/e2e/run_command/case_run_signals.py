@@ -244,7 +244,8 @@ def memory_cells():
         print("the memory limit is not tested: it needs the memory controller of cgroup v1")
         yield []
         return
-    groups = {row: Path(tempfile.mkdtemp(prefix="holdfast.", dir=parent)) for row in JOBS}
+    groups = {row: Path(tempfile.mkdtemp(prefix="holdfast.", dir=parent)) for row in JOBS
+              if row != "sudo"}  # holdfast-run(1) excludes a job that can be neither signaled nor kept.
     try:
         for group in groups.values():
             for key, value in (("limit_in_bytes", "48M"), ("swappiness", "0"), ("oom_control", "1")):

@@ -303,7 +303,9 @@ void descendants_stop(const struct descendants *d, int number, pid_t command, bo
     if (command != 0 && is_final)
         (void)kill(command, number); /* Do not wait for the /proc scan. */
     for (unsigned i = 0; is_new && i < (is_final ? PASSES_MAX : 1); i++) {
-        struct processes now = list_tree_retrying(d, is_final ? SELECT_ALL : SELECT_DIRECT);
+        /* The guard must not sleep past the end of the grace period. */
+        struct processes now = (d->children_fd >= 0 ? list_tree : list_tree_retrying)(
+            d, is_final ? SELECT_ALL : SELECT_DIRECT);
         if (command != 0 && !is_final)
             (void)kill(command, number);
         is_new = false;
@@ -325,15 +327,20 @@ void descendants_stop(const struct descendants *d, int number, pid_t command, bo
     free(signaled.list);
 }
 
+/* Only kill(2) counts as evidence.  /proc fails alike for a hidden process and at a memory limit, where
+ * a guard that began to renew the locks would block instead of ending the job. */
 bool descendants_have_foreign(const struct descendants *d)
 {
-    struct processes tree = list_tree(d, SELECT_ALL);
+    struct id_list tree = {0};
     bool is_found = false;
-    for (size_t i = 0; i < tree.n && !is_found; i++)
-        is_found = kill(tree.list[i].pid, 0) < 0 && errno == EPERM;
-    free(tree.list);
-    /* With hidepid=, /proc does not show the processes of other users. */
-    return is_found || (tree.n == 0 && have_children());
+    if (proc_check_namespace() == 0)
+        id_list_add(&tree, (uint32_t)(d->guard != 0 ? d->guard : getpid()));
+    for (size_t i = 0; i < tree.n && !is_found; i++) {
+        is_found = kill((pid_t)tree.ids[i], 0) < 0 && errno == EPERM;
+        (void)process_list_children(tree.ids[i], SIZE_MAX, &tree);
+    }
+    free(tree.ids);
+    return is_found;
 }
 
 void descendants_open_children(struct descendants *d)
