@@ -60,7 +60,7 @@ class Usage:
         if path not in self.texts:
             with open(path, "rb") as f:
                 text = f.read()
-            if not text.startswith(b"#!"):
+            if not text.startswith(b"#!") or b"which --help prints" in text:
                 words = ["help", "--json"] if os.path.basename(path) == "holdfast" else ["--help"]
                 text = subprocess.run([path, *words], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                                       stderr=subprocess.STDOUT, timeout=20, check=False).stdout
@@ -68,6 +68,8 @@ class Usage:
         return self.texts[path]
 
     def check_command(self, words, where):
+        if words[0] == "tests/isolate" and len(words) > 1 and not words[1].startswith("-"):
+            words = words[1:]
         path = self.find(words[0], where)
         for word in words[1:] if path else []:
             if word == "--":
