@@ -25,15 +25,21 @@ static uint64_t path_work(struct bytes path)
     return work;
 }
 
+static bool count_hold(void *arg, struct hold *h)
+{
+    uint64_t *work = arg;
+    (void)h;
+    return ++*work < LOCK_WORK_MAX;
+}
+
 /* Count the holds that a release ends, and the waiters that it may grant together. */
-static uint64_t release_work(const struct path_node *n, struct bytes owner)
+static uint64_t release_work(const struct path_node *n, const struct lock_command *c)
 {
     const struct link *first = TAILQ_FIRST(&n->contention->queue);
     bool grants_many = first != NULL && !first->waiter->exclusive;
     uint64_t work = grants_many ? n->contention->n_links : 0;
-    struct owner_cursor own = owner_holds(n, owner);
-    while (work < LOCK_WORK_MAX && owner_next(&own) != NULL)
-        work++;
+    if (c->start <= c->end)
+        (void)own_visit(n, c->owner, c->start, c->end, count_hold, &work);
     return work;
 }
 
@@ -51,7 +57,7 @@ static uint64_t target_work(const struct lock_table *t, const struct lock_comman
     n = node_lock(n);
     if (n == NULL || n->contention == NULL)
         return 0;
-    return releases ? release_work(n, c->owner) : n->contention->n_holds / VISITS_PER_UNIT;
+    return releases ? release_work(n, c) : n->contention->n_holds / VISITS_PER_UNIT;
 }
 
 /* The queue is searched again for waiters that the canceled one has blocked. */

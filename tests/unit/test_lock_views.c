@@ -330,6 +330,7 @@ static unsigned estimate(const struct fixture *f, enum lock_op op, const char *p
                              .session_id = 1,
                              .paths = {bytes_str(path)},
                              .n_paths = 1,
+                             .end = LOCK_RANGE_END,
                              .owner = bytes_str("o")};
     return lock_estimate_work(f->t, &c);
 }
