@@ -2,9 +2,10 @@
 import contextlib
 import ctypes
 import fcntl
-import multiprocessing
 import os
+import select
 import signal
+import tempfile
 import termios
 import time
 import traceback
@@ -126,15 +127,32 @@ class Job:
         wait_for(are_gone)
 
 
-def call(function, arguments):
+def report(function, cell, fd):
     try:
-        return function(*arguments)
-    except Exception:
-        return traceback.format_exc()
+        result = function(*cell)
+    except BaseException:
+        result = traceback.format_exc()
+    if result is not None:
+        os.write(fd, f"{cell}: {result}\n".encode())
 
 
 def failures(function, cells, n_processes):
-    """Call function(*cell) for each cell in a process of its own.  Return a line for each result that is not None."""
-    with multiprocessing.get_context("fork").Pool(n_processes, maxtasksperchild=1) as pool:
-        results = pool.starmap(call, [(function, cell) for cell in cells], chunksize=1)
-    return [f"{cell}: {result}" for cell, result in zip(cells, results) if result is not None]
+    """Call function(*cell) for each cell in a process of its own.  Return the lines of all results but None."""
+    waiting, running = list(reversed(cells)), {}
+    with tempfile.TemporaryFile("w+") as results:
+        fcntl.fcntl(results, fcntl.F_SETFL, os.O_APPEND)
+        while waiting or running:
+            if waiting and len(running) < n_processes:
+                cell, pid = waiting.pop(), os.fork()
+                if pid == 0:
+                    report(function, cell, results.fileno())
+                    os._exit(0)
+                running[os.pidfd_open(pid)] = pid, cell
+                continue
+            for fd in select.select(list(running), [], [])[0]:
+                pid, cell = running.pop(fd)
+                os.close(fd)
+                if status := os.waitpid(pid, 0)[1]:
+                    os.write(results.fileno(), f"{cell}: ended with the wait status {status}\n".encode())
+        results.seek(0)
+        return results.read().splitlines()
