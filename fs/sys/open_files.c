@@ -30,7 +30,9 @@ static bool is_link_to(const char *text, size_t size, const char *name)
  * program until just before it maps the new one, and exec(2) sends its FLUSH in between. */
 bool open_files_has_program(uint32_t tid)
 {
-    return tid != 0 && proc_memory(tid).text > 0;
+    uint64_t size = tid != 0 ? proc_status_number(tid, "VmExe", 10, UINT64_MAX) : 0;
+    /* A long list of groups can push the line beyond the part that is read. */
+    return (size != UINT64_MAX ? size : proc_memory(tid).text) > 0;
 }
 
 bool open_files_has(uint32_t tid, const char *path)
