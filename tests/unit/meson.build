@@ -148,7 +148,7 @@ endforeach
 # Nothing of it is compiled: once is enough.
 if get_option('b_sanitize') == 'none'
   bench_modules = {'PYTHONPATH': meson.project_source_root() / 'tools/bench'}
-  test('peers', find_program('test_peers.py'), env: bench_modules, suite: 'unit')
+  test('peers_table', find_program('test_peers.py'), env: bench_modules, suite: 'unit')
 endif
 
 # client
