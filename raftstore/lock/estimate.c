@@ -4,8 +4,7 @@
 #include "raftstore/lock/layer_api.h"
 
 #define BYTES_PER_UNIT  32u  /* Of paths and other text that a command examines or copies. */
-#define VISITS_PER_UNIT 4u   /* Of holds that a search only reads. */
-#define LINKS_PER_UNIT  32u  /* Of queued requests that a search only reads. */
+#define VISITS_PER_UNIT 4u   /* Of holds or waiters that a search only reads. */
 #define TREE_WORK       128u /* Of a search for conflicts below a tree lock. */
 
 static uint64_t session_work(const struct lock_table *t, uint64_t session_id)
@@ -67,7 +66,7 @@ static uint64_t cancel_work(const struct lock_table *t, const struct lock_comman
     const struct waiter *w = s != NULL ? waiter_find(s, c->cancel_seq) : NULL;
     uint64_t work = 0;
     for (unsigned i = 0; w != NULL && i < w->n_paths; i++)
-        work += w->links[i].node->contention->n_links / LINKS_PER_UNIT;
+        work += w->links[i].node->contention->n_links / VISITS_PER_UNIT;
     return work;
 }
 

@@ -355,7 +355,7 @@ static void test_estimate_grows_with_the_effects_of_a_command(void **state)
     assert_true(estimate(&f, LOCK_OP_RENAME, "d") >= LOCK_MOVED_MAX);
     assert_true(estimate(&f, LOCK_OP_ACQUIRE, "d/.holdfast") >= 100);
     struct lock_command cancel = {.op = LOCK_OP_CANCEL, .session_id = 1, .cancel_seq = f.index};
-    assert_true(lock_estimate_work(f.t, &cancel) > 100 / 32);
+    assert_true(lock_estimate_work(f.t, &cancel) >= 100 / 4);
     /* The commands of a handoff still share large entries. */
     assert_true(estimate(&f, LOCK_OP_RELEASE, "d/writers") <= 4);
     assert_true(estimate(&f, LOCK_OP_ACQUIRE, "d/writers") <= 4);
