@@ -207,7 +207,8 @@ def job_behaves_as_without_run(row, mode, target, event):
 def each_signal_arrives_once(row, target):
     """Repeat signals to catch races between run and its witness.  Real-time signals are queued, and never merge."""
     cell = Cell(row, "handles", "--ttl 10m")
-    numbers = [signal.SIGRTMIN] * (20 if IS_SLOW else 200) + [n for n in CATCHABLE if n not in (*STOPS, signal.SIGCHLD, signal.SIGCONT)]
+    numbers = [signal.SIGRTMIN] * (20 if IS_SLOW else 200)
+    numbers += [n for n in CATCHABLE if n not in (*STOPS, signal.SIGCHLD, signal.SIGCONT)]
     try:
         for i, number in enumerate(numbers):
             cell.cause(target, number)
