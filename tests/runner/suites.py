@@ -1,4 +1,5 @@
 """Run the suites that tests/run has built, in one queue:  tests/python -m runner.suites [--resume] SUITE..."""
+import compileall
 import dataclasses
 import hashlib
 import json
@@ -94,7 +95,8 @@ def instrumented(label: str, suites: set[str]) -> list[Job]:
 # The suites that have jobs of their own, in the order in which their jobs run if they need the whole machine.
 SUITES: dict[str, Callable[[], Iterable[Job]]] = {
     "lint": linters,
-    "e2e": lambda: [*EndToEnd(BUILD).modules(), *old_tests.jobs(BUILD, list(RELEASES)[-1:], is_short=True)],
+    "e2e": lambda: EndToEnd(BUILD).modules(),
+    "previous-release": lambda: old_tests.jobs(BUILD, list(RELEASES)[-1:], is_short=True),
     "released": lambda: old_tests.jobs(BUILD, list(RELEASES), is_short=True),
     "old-tests": lambda: old_tests.jobs(BUILD, list(RELEASES)),
     "first": lambda: deploy("packages", "image", "tarball", "first_hour"),
@@ -116,9 +118,14 @@ SUITES: dict[str, Callable[[], Iterable[Job]]] = {
     "coverage": lambda: [*instrumented("coverage", {"unit", "model", "sim"}),
                          alone("coverage/report", TESTS / "coverage", "build-coverage", has_totals=False)],
 }
+# The suites that have all tests of another suite.
+SUPERSETS = {"previous-release": {"released", "old-tests"}, "released": {"old-tests"},
+             "old-kernel-short": {"old-kernel"}}
 
 
-def jobs_of(suites: set[str]) -> list[Job]:
+def jobs_of(named: set[str]) -> list[Job]:
+    suites = named | ({"previous-release"} if "e2e" in named else set())
+    suites -= {suite for suite, supersets in SUPERSETS.items() if supersets & suites}
     jobs = []
     if "quick" in suites:
         jobs += registered(BUILD, lambda of_test: "slow" not in of_test)
@@ -127,8 +134,7 @@ def jobs_of(suites: set[str]) -> list[Job]:
     if tiers := [tier for tier in TIERS if tier in suites and tier != "stress"]:
         jobs += cases(BUILD, tiers)
     jobs += (job for suite, create in SUITES.items() if suite in suites for job in create())
-    # Suites overlap.  The later one's job of a name runs at least the same tests.
-    return list({job.name: job for job in jobs}.values())
+    return jobs
 
 
 def source_id() -> str:
@@ -147,6 +153,8 @@ def main(arguments: list[str]) -> int:
     suites = set(arguments) - {"--resume"}
     queue = Queue(jobs_of(suites), ROOT / "build-results" / (source_id() if resumes else "last"), resumes)
     print(f"{len(queue.jobs)} jobs, seed {SEED} (HOLDFAST_TEST_SEED)", flush=True)
+    if "quick" not in suites:  # The tests write no bytecode, so each process would compile the shared modules again.
+        compileall.compile_dir(TESTS, quiet=2)
     # Browsers, databases, systemd and sanitized daemons need more of the machine than the other tests.
     is_heavy = suites & {"interop", "deploy", "old-tests", "asan", "tsan", "coverage", "old-kernel"}
     queue.run(SLOTS // 2 if is_heavy else SLOTS)
