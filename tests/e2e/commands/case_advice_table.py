@@ -134,7 +134,9 @@ def follow(op, host, remedy):
 def rights(op, host):
     """Return the identities of a host, without node ids, and whether it has the CA key."""
     output = op.type(host, f"for f in /etc/holdfast/tls*/tls.crt ann/tls.crt; do [ ! -e $f ] || "
-                           f"openssl x509 -in $f -noout -ext subjectAltName; done; ls {CA}/ca.key 2>/dev/null || true")
+                           "SSL_CERT_FILE=/dev/null "  # Loading the host's CAs would take most of the time.
+                           "openssl x509 -in $f -noout -ext subjectAltName; done; "
+                           f"ls {CA}/ca.key 2>/dev/null || true")
     return set(re.findall(r"holdfast:node|holdfast:[\w/@]+|ca\.key", output))
 
 

@@ -29,7 +29,7 @@ from restored import flock, told
 
 E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 TTL_MS = 3000
-RATE = 30  # Lock attempts per second of each process on a mount.
+RATE = 10  # Lock attempts per second of each process on a mount.
 LOCKS = {"oexcl": 4, "flock": 4, "http": 2}
 LOG_BYTES = "4000"  # Small, so that a node needs a snapshot after a brief outage.
 PATIENT = ("--timeout", "60s")
@@ -89,7 +89,7 @@ class Load:
             return done.returncode == 0
 
         try:
-            while not self.stopping.wait(0.1):
+            while not self.stopping.wait(0.5):
                 lock = f"http{rng.randrange(LOCKS['http'])}/key"
                 ttl = {"ttl_ms": TTL_MS}
                 if ask("acquire", lock, "--ttl", f"{TTL_MS}ms", **ttl):

@@ -62,12 +62,12 @@ def install_python(project, source, origin):
             "git": f"git+file://{source}#subdirectory=tools/clients/python"}[origin]
     run([sys.executable, "-m", "pip", "install", "--no-index", "--no-build-isolation", "--no-cache-dir",
          "--target", project, what], project)
-    return [sys.executable, shutil.copy(DRIVERS / "driver.py", project)]
+    return [sys.executable, "-S", shutil.copy(DRIVERS / "driver.py", project)]
 
 
 def install_async(project, source, origin):
     install_python(project, source, origin)
-    return [sys.executable, shutil.copy(DRIVERS / "driver_async.py", project)]
+    return [sys.executable, "-S", shutil.copy(DRIVERS / "driver_async.py", project)]
 
 
 def install_node(project, source, origin):
@@ -111,6 +111,7 @@ def install(test, language, source, origin="checkout"):
         if not shutil.which(program):
             raise Missing(package, "e2e")
     os.environ["GOCACHE"] = os.path.join(test.build, "tests/e2e/go-cache")
+    os.environ.pop("NODE_EXTRA_CA_CERTS", None)  # Parsing the host's CAs would take most of each driver's start.
     project = Path(test.directory, language + ("" if origin == "checkout" else f"-{origin}"))
     project.mkdir()
     return INSTALLERS[language](project, source, origin)
