@@ -95,7 +95,7 @@ def instrumented(label: str, suites: set[str]) -> list[Job]:
 # The suites that have jobs of their own, in the order in which their jobs run if they need the whole machine.
 SUITES: dict[str, Callable[[], Iterable[Job]]] = {
     "lint": linters,
-    "e2e": lambda: EndToEnd(BUILD).modules(),
+    "e2e": lambda: [*EndToEnd(BUILD).modules(), Job("queue", [str(TESTS / "python"), "-m", "runner.test_queue"])],
     "previous-release": lambda: old_tests.jobs(BUILD, list(RELEASES)[-1:], is_short=True),
     "released": lambda: old_tests.jobs(BUILD, list(RELEASES), is_short=True),
     "old-tests": lambda: old_tests.jobs(BUILD, list(RELEASES)),
