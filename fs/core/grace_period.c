@@ -184,7 +184,9 @@ bool grace_has_member(const struct fs *fs, uint32_t job, uint32_t except)
 {
     const struct pending_kill *k;
     LIST_FOREACH(k, &fs->grace.kills, link) {
-        if (!k->has_exited && k->m.job == job && k->m.process.pid != except)
+        bool may_run =
+            k->m.process.pid == 0 ? job != 0 : !k->has_exited && k->m.process.pid != except;
+        if (may_run && k->m.job == job)
             return true;
     }
     return false;

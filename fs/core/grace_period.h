@@ -31,9 +31,10 @@ struct grace {
 };
 
 struct grace_member {
-    struct process_id process; /* {0, 0} if the job has no known member. */
-    uint32_t uid;              /* The user who held the lock. */
-    uint32_t job;              /* lock_job_name() */
+    /* {0, 0} stands for unknown members.  If `job` is set, they count as running until the period ends. */
+    struct process_id process;
+    uint32_t uid; /* The user who held the lock. */
+    uint32_t job; /* lock_job_name() */
     enum grace_cause cause;
     struct job_origin since; /* When the job was signaled.  Later children are members too. */
     uint64_t end_boot_ns;

@@ -118,7 +118,7 @@ struct lock_owner {
     struct process_id *successors;
     /* The process that acted for the lock before the signal for a lost session.  Not saved. */
     struct process_id signaled;
-    bool is_ending;     /* The host is shutting down, and the job was asked to exit.  Not saved. */
+    bool is_ending;     /* The job was asked to exit, though the lock seems valid.  Not saved. */
     unsigned n_unlinks; /* Removals in flight that also release the locks. */
     bool visited;       /* `requests` is being iterated. */
     /* Number of requests that the kernel no longer waits for (EINTR, ETIMEDOUT) but that are still

@@ -72,7 +72,7 @@ void job_signal_begin_loss(struct job_signal *s,
     s->search.is_urgent = s->kill_boot_ns == 0;
 }
 
-static void list_strangers(const struct handle *h, struct id_list *out)
+static void list_other_openers(const struct handle *h, struct id_list *out)
 {
     const struct handle *other;
     LIST_FOREACH(other, &h->inode->handles, in_inode) {
@@ -94,7 +94,7 @@ static bool signal_job(struct job_signal *s, struct lock_job *job, struct handle
             {inode_st_ino(h->inode), h->opened_ino, inode_public_number(h->inode->number)}};
         job->has_other_opens = h->inode->n_open > 1 || h->lease != NULL;
         if (h->heirs.is_incomplete)
-            list_strangers(h, &job->strangers);
+            list_other_openers(h, &job->other_openers);
         if (s->kill_boot_ns != 0 && h->kill_boot_ns == 0 && !freezes(s)) {
             h->kill_boot_ns = s->kill_boot_ns;
             h->kill_uid = job->uid;
@@ -102,7 +102,7 @@ static bool signal_job(struct job_signal *s, struct lock_job *job, struct handle
         handle_changed(h);
     }
     bool found = job_search_add(&s->search, job);
-    free(job->strangers.ids);
+    free(job->other_openers.ids);
     if (!found) /* The lock still stays until the period ends. */
         track(s, (struct process_id){0, 0}, job);
     return found;
@@ -110,7 +110,8 @@ static bool signal_job(struct job_signal *s, struct lock_job *job, struct handle
 
 bool job_signal_lock(struct job_signal *s, const struct lock_owner *l)
 {
-    struct lock_job job = {.origin = l->origin,
+    struct lock_job job = {.token = l->token,
+                           .origin = l->origin,
                            .uid = l->uid,
                            .successors = l->successors,
                            .n_successors = l->n_successors};
@@ -119,7 +120,8 @@ bool job_signal_lock(struct job_signal *s, const struct lock_owner *l)
 
 bool job_signal_lease(struct job_signal *s, const struct lease *h)
 {
-    struct lock_job job = {.origin = h->origin,
+    struct lock_job job = {.token = h->token,
+                           .origin = h->origin,
                            .uid = h->uid,
                            .successors = h->successors,
                            .n_successors = h->n_successors,

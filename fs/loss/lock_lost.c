@@ -8,6 +8,7 @@
 #include "fs/loss/job_signal.h"
 #include "fs/loss/lost_walk.h"
 #include "fs/loss/revalidate.h"
+#include "fs/sys/signaled.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/client/resume.h"
 #include "raftstore/wire/pack.h"
@@ -169,6 +170,34 @@ void lock_lost_grace_ended(struct fs *fs)
         each(fs, release_if_notified);
 }
 
+/* Signal a job again, if a daemon has died between its first signal and saving the loss.  The holder's
+ * exit would otherwise release the lock, and nothing would stop the other members. */
+static void resume_signal(struct pass *pass, struct lock_owner *l)
+{
+    struct fs *fs = pass->fs;
+    struct job_signal s;
+    if (l->lost || l->n_successors == 0 ||
+        signaled_next_member(l->token, l->successors[0].pid, &(size_t){0}).pid == 0)
+        return;
+    l->is_ending = true;
+    job_signal_begin_loss(&s, fs, GRACE_LOCK, client_session_grace_end_boot_ns(fs->client));
+    (void)job_signal_lock(&s, l);
+    job_signal_end(&s);
+}
+
+/* Keep a lost lock for its whole grace period, because another supervisor may have orphaned members. */
+static void assume_orphans(struct pass *pass, struct lock_owner *l)
+{
+    struct fs *fs = pass->fs;
+    if (l->lost && l->n_successors > 0)
+        grace_begin(
+            fs, (struct grace_member){.uid = l->uid,
+                                      .job = l->successors[0].pid,
+                                      .cause = GRACE_SESSION,
+                                      .since = job_origin_now(0),
+                                      .end_boot_ns = client_session_grace_end_boot_ns(fs->client)});
+}
+
 void lock_lost_restored(struct fs *fs)
 {
     freeze_restore(fs);
@@ -177,6 +206,11 @@ void lock_lost_restored(struct fs *fs)
         lock_lost_session(fs, CLIENT_SESSION_ENDED);
     else
         client_check_session(fs->client); /* Leads to lock_lost_session(). */
+    if (job_signal_is_enabled(fs))
+        each(fs, resume_signal);
+    if (!signaled_is_complete() && fs->options->lost_signal != 0 && grace_session_pending(fs) &&
+        !client_session_live(fs->client))
+        each(fs, assume_orphans);
 }
 
 void lock_lost(struct fs *fs, struct lock_owner *l, struct loss_cause cause)
@@ -320,18 +354,30 @@ static uint64_t last_deadline_boot_ns(const struct client_lease *lease)
     return is_capped ? state.cap_boot_ns : state.until_boot_ns;
 }
 
+static void signal_lease(struct fs *fs, const struct lease *h)
+{
+    struct job_signal s;
+    if (!job_signal_is_enabled(fs))
+        return;
+    /* A lease without a deadline has ended earlier. */
+    job_signal_begin_loss(
+        &s, fs, GRACE_LOCK,
+        h->deadline != NULL ? client_lease_grace_end_boot_ns(h->deadline, h->grace_ms) : 0);
+    s.deadline_boot_ns = h->deadline != NULL ? last_deadline_boot_ns(h->deadline) : 0;
+    (void)job_signal_lease(&s, h);
+    job_signal_end(&s);
+}
+
+void lease_resume_signal(struct fs *fs, const struct lease *h)
+{
+    if (h->n_successors > 0 &&
+        signaled_next_member(h->token, h->successors[0].pid, &(size_t){0}).pid != 0)
+        signal_lease(fs, h);
+}
+
 void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause)
 {
-    if (job_signal_is_enabled(fs)) {
-        struct job_signal s;
-        /* A lease without a deadline has ended earlier. */
-        job_signal_begin_loss(
-            &s, fs, GRACE_LOCK,
-            h->deadline != NULL ? client_lease_grace_end_boot_ns(h->deadline, h->grace_ms) : 0);
-        s.deadline_boot_ns = h->deadline != NULL ? last_deadline_boot_ns(h->deadline) : 0;
-        (void)job_signal_lease(&s, h);
-        job_signal_end(&s);
-    }
+    signal_lease(fs, h);
     loss_log_lease(bytes_str(h->at->path), h->token, h->n_successors > 0 ? h->successors[0].pid : 0,
                    cause);
     fs->loss.on_lease_lost(fs, h);

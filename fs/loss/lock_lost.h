@@ -55,4 +55,7 @@ bool lock_lost_during(const struct fuse_request *r);
  * true.  Also stops the rest of the call, in case the kernel ignores that error. */
 bool lock_lost_stops_walk(const struct fuse_request *r, uint64_t inode);
 
+/* Signal the job of a restored lease again, if the previous daemon died before it had saved the loss. */
+void lease_resume_signal(struct fs *fs, const struct lease *h);
+
 #endif

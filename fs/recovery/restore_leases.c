@@ -3,6 +3,7 @@
 #include "fs/core/pending_commands.h"
 #include "fs/lease/auto_renew.h"
 #include "fs/lease/lease_record.h"
+#include "fs/loss/lock_lost.h"
 #include "fs/state/record_fields.h"
 #include "raftstore/base/log.h"
 #include "raftstore/wire/pack.h"
@@ -108,6 +109,8 @@ void leases_restored(struct fs *fs)
     struct lease *h, *next;
     HASH_ITER(hh, fs->leases.by_token, h, next)
     {
+        if (lease_is_live(h))
+            lease_resume_signal(fs, h);
         if (h->state == LEASE_RELEASING && !h->left)
             cluster_release(fs, h->at->path, h->token);
         else if (lease_is_live(h))

@@ -32,6 +32,7 @@ struct holder {
     struct job_origin origin;
     struct saved_file *file; /* The locked descriptor, or NULL. */
     uint64_t token;          /* Of a lease, or of the lease that backs a lock; otherwise 0. */
+    uint64_t job_token;      /* See lock_job.token. */
     bool is_lease;
 };
 
@@ -76,6 +77,7 @@ static void add_locker(struct holders *h, const Saved__Locker *m, struct holder 
     session.uid = m->uid;
     session.origin = saved_job_origin(m->origin);
     session.token = m->adopted;
+    session.job_token = m->token;
     session.file = saved_files_find(&h->files, m->handle);
     add(h, session, m->heir_pids, m->heir_starts, m->n_heir_pids);
 }
@@ -94,6 +96,7 @@ static void add_lease(struct holders *h, const Saved__Lease *m)
         .origin = saved_job_origin(m->origin),
         .file = saved_files_of_lease(&h->files, m->token),
         .token = m->token,
+        .job_token = m->token,
         .is_lease = true,
     };
     /* No ancestor has inherited a lease that only its locks keep. */
@@ -288,7 +291,8 @@ static void signal_holder(struct sender *s, size_t index, bool mount_ends, uint6
         o->grace_ms != 0 && number != SIGKILL
             ? deadline_grace_end(holder->deadline_boot_ns, now_boot_ns, holder->grace_ms)
             : 0;
-    struct lock_job job = {.origin = holder->origin,
+    struct lock_job job = {.token = holder->job_token,
+                           .origin = holder->origin,
                            .uid = holder->uid,
                            .successors = holder->successors,
                            .n_successors = holder->n_successors,
@@ -379,4 +383,10 @@ void lost_signal_finish(struct holders *h)
         send_due_kills(h, clock_boot_ns(clock_system()));
     }
     lost_signal_clear(h);
+}
+
+void lost_signal_hand_over(struct holders *h)
+{
+    if (h->n_signaled > 0 && !h->options->lost_freeze)
+        lost_signal_finish(h);
 }

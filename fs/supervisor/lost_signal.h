@@ -52,4 +52,8 @@ void lost_signal_send_final(struct holders *h);
 /* Block until every signaled holder has exited or has been killed, then clear the list. */
 void lost_signal_finish(struct holders *h);
 
+/* Call when a daemon of another supervisor serves the mount.  That daemon cannot find the processes that
+ * an earlier signal has orphaned, so this blocks like lost_signal_finish() if there was one. */
+void lost_signal_hand_over(struct holders *h);
+
 #endif

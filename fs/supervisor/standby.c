@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -13,17 +14,18 @@
 
 struct probe {
     int root_fd;
-    int ended[2]; /* A pipe, which is closed when the mount has ended. */
+    int ended[2];          /* A pipe, which is closed when the request has ended. */
+    atomic_bool is_served; /* A daemon has replied.  Otherwise the mount has ended. */
 };
 
 /* A daemon replies to listxattr(2) on the root without the cluster. */
 static void *probe_mount(void *arg)
 {
-    const struct probe *probe = arg;
+    struct probe *probe = arg;
     char path[32];
     (void)snprintf(path, sizeof path, "/proc/self/fd/%d", probe->root_fd);
-    if (listxattr(path, NULL, 0) >= 0 || (errno != ENOTCONN && errno != ECONNABORTED))
-        _exit(0);
+    probe->is_served =
+        listxattr(path, NULL, 0) >= 0 || (errno != ENOTCONN && errno != ECONNABORTED);
     (void)close(probe->root_fd);
     (void)close(probe->ended[1]);
     return NULL;
@@ -34,8 +36,12 @@ static void stand_by(struct holders *holders, struct probe *probe)
     pthread_t thread;
     (void)prctl(PR_SET_NAME, "mount-standby");
     /* Without the probe, the locks must be presumed lost. */
-    if (pthread_create(&thread, NULL, probe_mount, probe) != 0 ||
-        lost_signal_send_until(holders, probe->ended[0])) {
+    if (pthread_create(&thread, NULL, probe_mount, probe) == 0 &&
+        !lost_signal_send_until(holders, probe->ended[0]))
+        return;
+    if (probe->is_served) {
+        lost_signal_hand_over(holders);
+    } else {
         lost_signal_send_final(holders);
         lost_signal_finish(holders);
     }

@@ -227,8 +227,10 @@ static void on_ready(struct supervisor *k, const struct daemon_link_message *m)
         k->config->on_ready(k->config->arg, k->ready, m->has_text ? m->text : NULL);
     if (k->ready && k->foreign)
         live_upgrade_unstore();
-    if (k->ready)
+    if (k->ready) {
         lost_signal_clear(&k->holders);
+        signaled_set_complete();
+    }
     k->foreign &= !k->ready;
     k->reported = true;
     k->mounted |= k->ready;
@@ -627,6 +629,7 @@ static int idle_after_takeover(struct supervisor *k)
     close_fd(&k->fuse_fd);
     close_fd(&k->records_fd);
     close_socket(k);
+    lost_signal_hand_over(&k->holders);
     while (k->end_signal == 0 && fds[0].revents == 0) {
         struct signalfd_siginfo info;
         (void)poll(fds, 2, -1);

@@ -39,7 +39,7 @@ struct job_process {
     /* The remaining fields belong to the job for which job_search.n_jobs is `last_job`. */
     uint64_t last_job;
     enum descent descent;
-    bool is_queued, is_examined, is_member;
+    bool is_queued, is_examined, is_member, is_recorded;
     UT_hash_handle hh;
 };
 
@@ -68,7 +68,7 @@ static struct job_process *process_at(struct job_search *s, uint32_t pid)
     if (p->last_job != s->n_jobs) {
         p->last_job = s->n_jobs;
         p->descent = DESCENT_OTHER;
-        p->is_queued = p->is_examined = p->is_member = false;
+        p->is_queued = p->is_examined = p->is_member = p->is_recorded = false;
     }
     return p;
 }
@@ -134,9 +134,23 @@ static void visit(struct job_walk *w, struct job_process *p)
         (void)process_list_children(pid, lists_again ? FEW_THREADS : 0, &p->children);
 }
 
+/* SIGSTOP orphans no process, and its job may continue with the same lock. */
+static void record_members(struct job_walk *w)
+{
+    if (w->job->token == 0 || w->search->signal == 0 || w->search->signal == SIGSTOP)
+        return;
+    for (size_t i = w->n_visited; i < w->members.n; i++) {
+        struct job_process *p = process_at(w->search, w->members.ids[i]);
+        if (!p->is_recorded)
+            signaled_add_member(w->job->token, lock_job_name(w->job), p->id);
+        p->is_recorded = true;
+    }
+}
+
 static void visit_members(struct job_walk *w)
 {
     const struct job_search *s = w->search;
+    record_members(w);
     /* The holder comes first, or it could react to the death of a child by starting the next one. */
     if (w->holder != NULL && !w->holder->is_visited)
         visit(w, w->holder);
@@ -216,12 +230,12 @@ static void examine_queue(struct job_walk *w)
 }
 
 /* Return true if the process, or an ancestor that started `since`, uses another descriptor. */
-static bool is_stranger(const struct lock_job *job, uint32_t pid, struct job_origin since)
+static bool uses_other_open(const struct lock_job *job, uint32_t pid, struct job_origin since)
 {
-    for (unsigned i = 0; job->strangers.n > 0 && pid != 0 && i < ANCESTORS_MAX; i++) {
+    for (unsigned i = 0; job->other_openers.n > 0 && pid != 0 && i < ANCESTORS_MAX; i++) {
         if (!process_started_since(pid, since))
             break;
-        if (id_list_has(&job->strangers, pid))
+        if (id_list_has(&job->other_openers, pid))
             return true;
         pid = process_parent_of(pid);
     }
@@ -241,7 +255,7 @@ static void queue_orphans(struct job_walk *w)
         struct job_process *p = process_at(w->search, all.ids[i]);
         if (!p->is_examined && process_started_since(all.ids[i], since) &&
             has_descriptor(w, p, w->holder) && !p->descriptors.is_hidden &&
-            !is_stranger(job, all.ids[i], since))
+            !uses_other_open(job, all.ids[i], since))
             enqueue(w, all.ids[i], DESCENT_OTHER);
     }
     free(all.ids);
@@ -279,6 +293,20 @@ static struct job_process *find_ancestor(struct job_walk *w)
     return NULL;
 }
 
+static void add_recorded(struct job_walk *w)
+{
+    struct process_id id;
+    for (size_t at = 0;
+         (id = signaled_next_member(w->job->token, lock_job_name(w->job), &at)).pid != 0;) {
+        struct job_process *p = find_running(w->search, id);
+        if (p == NULL)
+            continue;
+        p->is_recorded = true;
+        if (!p->is_member)
+            add(w, p, true);
+    }
+}
+
 static void collect(struct job_walk *w)
 {
     const struct lock_job *job = w->job;
@@ -295,6 +323,7 @@ static void collect(struct job_walk *w)
     struct job_process *keeper = find_running(w->search, job->keeper);
     if (keeper != NULL && !is_successor(job, job->keeper.pid, w->search))
         add(w, keeper, true);
+    add_recorded(w);
     examine_queue(w);
 }
 

@@ -23,6 +23,7 @@ struct heirs {
 };
 
 struct lock_job {
+    uint64_t token; /* The lock's fencing token, or 0 if the members need not be recorded. */
     struct job_origin origin;
     uint32_t uid;                        /* The user who acquired the lock. */
     const struct process_id *successors; /* The acquiring process, then its ancestors. */
@@ -31,8 +32,9 @@ struct lock_job {
     bool is_lease;
     struct heirs *heirs; /* NULL if the descriptor is closed.  A search adds the members. */
     struct file_identity file;
-    bool has_other_opens;     /* The file may also be open through other descriptors. */
-    struct id_list strangers; /* Their openers and heirs.  Needed only if `heirs` is incomplete. */
+    bool has_other_opens; /* The file may also be open through other descriptors. */
+    struct id_list
+        other_openers; /* Their openers and heirs.  Needed only if `heirs` is incomplete. */
 };
 
 /* Return the PID of the acquiring process, which names the job, or 0. */

@@ -5,9 +5,17 @@
 #include <stdatomic.h>
 #include <sys/mman.h>
 
+#define MEMBERS_MAX 32768u /* The default of pid_max. */
+
 struct signaled_expiry {
     struct process_id id;
     uint64_t deadline_boot_ns;
+};
+
+struct signaled_member {
+    uint64_t token;
+    uint32_t job;
+    struct process_id id;
 };
 
 static struct ring {
@@ -15,6 +23,9 @@ static struct ring {
     struct process_id ids[SIGNALED_MAX];
     atomic_size_t n_expiries;
     struct signaled_expiry expiries[SIGNALED_MAX];
+    atomic_size_t n_members;
+    struct signaled_member members[MEMBERS_MAX];
+    atomic_bool is_complete;
 } unshared, *ring = &unshared;
 
 void signaled_share(void)
@@ -83,4 +94,32 @@ bool signaled_has_expiry(struct process_id id, uint64_t deadline_boot_ns)
             return true;
     }
     return false;
+}
+
+void signaled_add_member(uint64_t token, uint32_t job, struct process_id member)
+{
+    ring->members[atomic_fetch_add(&ring->n_members, 1) % MEMBERS_MAX] =
+        (struct signaled_member){token, job, member};
+}
+
+struct process_id signaled_next_member(uint64_t token, uint32_t job, size_t *position)
+{
+    size_t n = token != 0 ? ring->n_members : 0;
+    for (size_t i = *position; i < n && i < MEMBERS_MAX; i++) {
+        if (ring->members[i].token == token && ring->members[i].job == job) {
+            *position = i + 1;
+            return ring->members[i].id;
+        }
+    }
+    return (struct process_id){0, 0};
+}
+
+void signaled_set_complete(void)
+{
+    ring->is_complete = true;
+}
+
+bool signaled_is_complete(void)
+{
+    return ring->is_complete;
 }

@@ -38,4 +38,18 @@ void signaled_restore(const uint32_t *pids, const uint64_t *starts, size_t n);
 void signaled_add_expiry(struct process_id id, uint64_t deadline_boot_ns);
 bool signaled_has_expiry(struct process_id id, uint64_t deadline_boot_ns);
 
+/* A signal can orphan the other members of a job, and a daemon can die before it has saved them.  Each
+ * member is therefore recorded before the first signal, so that the next search finds it again.
+ *
+ * @token, @job: the lock's fencing token, and lock_job_name(). */
+void signaled_add_member(uint64_t token, uint32_t job, struct process_id member);
+
+/* Return the job's next member, or {0, 0} after the last.  @position: initially 0. */
+struct process_id signaled_next_member(uint64_t token, uint32_t job, size_t *position);
+
+/* Until the first daemon of a supervisor is ready, the previous supervisor or its standby may send
+ * signals that these lists lack. */
+void signaled_set_complete(void);
+bool signaled_is_complete(void);
+
 #endif

@@ -20,7 +20,7 @@ from fs_survives import kill
 from mountlib import free_ports
 from races import SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, racing
 from run_command.terminal_job import status_of
-from seed import SEED
+from seed import SEED, rng
 
 # seconds: 60
 OPTIONS = None
@@ -28,6 +28,7 @@ BATCH = 4 if "HOLDFAST_TEST_SLOW" in os.environ else 14
 N_TREES = int(os.environ.get("HOLDFAST_TEST_TREES", BATCH))
 SIGKILL_BIT = 1 << (signal.SIGKILL - 1)
 GRACE = "lost=TERM,grace=1s,allow_other"
+SHORT_TTLS = f"{SHORT_SESSION},ttl={SHORT_TTL_MS}ms"
 
 
 def is_working(pid):
@@ -80,7 +81,7 @@ def random_tree(race, seed):
 
 def real_trees(race):
     """Commands under flock(1) that pass no descriptor to the process that works."""
-    work = 'sh -c \'echo member $$ >>"$0"; trap "" TERM; exec sleep 600\' "$LOG"'
+    work = 'sh -c \'trap "" TERM; echo member $$ >>"$0"; exec sleep 600\' "$LOG"'
     commands = {
         "ssh": ["ssh", "-F", "/dev/null", "-o", f"ProxyCommand={work}", "none"],
         "Python": [sys.executable, "-c", "import subprocess, sys; subprocess.run(sys.argv[1], shell=True)", work],
@@ -117,7 +118,7 @@ def check_next_holders(race, trees, cause):
 
 
 def test_partition_stops_the_job_before_the_next_grant():
-    check_trees("the partition", f"{GRACE},{SHORT_SESSION},ttl={SHORT_TTL_MS}ms",
+    check_trees("the partition", f"{GRACE},{SHORT_TTLS}",
                 lambda race, trees: check_next_holders(race, trees, race.gate.partition), 0)
 
 
@@ -129,6 +130,38 @@ def test_break_stops_the_job_after_the_grace_period():
             wait_for(f"the end of {tree.name}", 60, lambda: not tree.working_members())
 
     check_trees("the break", GRACE, cause, 100000)
+
+
+@contextlib.contextmanager
+def daemon_dies_at_signal(mount, n):
+    """Kill the daemon at its nth pidfd_send_signal(2), which it calls about twice for each member."""
+    pid = mount.daemon()
+    with subprocess.Popen(["strace", "-qq", "-o/dev/null", f"-p{pid}", "-etrace=pidfd_send_signal",
+                           f"-einject=pidfd_send_signal:signal=KILL:when={n}"]) as strace:
+        try:
+            wait_for(lambda: int(status_of(pid)["TracerPid"]))
+            yield
+            wait_for(lambda: mount.daemon() not in (pid, None))
+        finally:
+            strace.kill()
+
+
+def test_crash_between_the_signals_of_a_partition_hides_no_member():
+    def cause(race, trees):
+        with daemon_dies_at_signal(race.mounts[0], choices.randrange(6, 4 * len(trees))):
+            check_next_holders(race, trees, race.gate.partition)
+
+    choices = rng("partition")
+    check_trees("the partition", f"lost=TERM,grace=5s,allow_other,{SHORT_TTLS}", cause, 300000)
+
+
+def test_crash_between_the_signals_of_a_break_hides_no_member():
+    for options in GRACE, "lost=KILL":
+        with racing(options, "") as race:
+            for tree in real_trees(race):
+                with tree, daemon_dies_at_signal(race.mounts[0], 6):
+                    race.break_lock(tree.host, "job")
+                    wait_for(f"the end of {tree.name}", 60, lambda: not tree.working_members())
 
 
 @contextlib.contextmanager
@@ -192,6 +225,7 @@ def test_flock_from_another_session_waits_for_a_leftover_lease():
 
 def start_cron(directory, job):
     assert "HOLDFAST_TEST_HIDDEN" in os.environ, "this test changes /run; use tests/cases"
+    Path("/run/crond.reboot").unlink(missing_ok=True)
     (directory / "cron.d").mkdir()
     (directory / "cron.d/job").write_text(f'MAILTO=""\n@reboot root {job}\n')
     script = ('mount --bind "$0/cron.d" /etc/cron.d && mount --bind /dev/null /etc/crontab && '

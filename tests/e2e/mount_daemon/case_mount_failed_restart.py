@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """A restart, live upgrade or takeover that fails keeps the mount's locks, or signals their holders."""
-# seconds: 20
+# seconds: 35
 import os
 import shutil
 import signal
@@ -8,7 +8,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from cluster import check, equal, run_case
+from cluster import check, equal, run_case, wait_for
+from fs_lost_trees import is_working
 from service_manager import Manager
 
 LIMIT_S = 60
@@ -95,6 +96,21 @@ def missing_successor_signals_the_holder(s):
     equal(holder.wait(LIMIT_S), -signal.SIGKILL, "the holder's exit status after the grace period")
 
 
+def late_successor_keeps_the_lock_until_an_orphan_is_killed(s):
+    """The standby's signal ends a shell without the descriptor, so the new daemon cannot find that shell's child."""
+    s.start_with(s.valid.replace("grace 2s", "grace 6s"), session_ttl="6s")
+    script = """echo $$; sh -c 'trap "" TERM; echo $$; exec sleep 600'; true"""
+    with subprocess.Popen(["flock", "--close", f"{s.dir}/late", "sh", "-c", script], stdout=subprocess.PIPE) as job:
+        shell, orphan = int(job.stdout.readline()), int(job.stdout.readline())
+        s.stop_for_a_restart()
+        wait_for("the signal", LIMIT_S, lambda: not is_working(shell))
+        s.start_with(s.valid.replace("grace 2s", "grace 6s"), session_ttl="6s")
+        subprocess.run(["flock", f"{s.dir}/late", "true"], check=True, timeout=LIMIT_S)
+        check(not is_working(orphan), "the orphan works beside the next holder")
+    s.process.terminate()
+    s.process.wait(LIMIT_S)
+
+
 def hanging_takeover_signals_the_holder(s):
     s.start_with(s.valid, session_ttl="6s")
     holder = s.hold("taken-over")
@@ -134,6 +150,7 @@ def main(t):
         invalid_takeover_keeps_the_locks(s, holder)
         failed_successor_stops_the_holder(s, holder)
         missing_successor_signals_the_holder(s)
+        late_successor_keeps_the_lock_until_an_orphan_is_killed(s)
         hanging_takeover_signals_the_holder(s)
         only_a_failed_live_upgrade_stops_the_holder(s)
     finally:
