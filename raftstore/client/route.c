@@ -197,14 +197,31 @@ static void demote(struct client *c, struct client_peer *p)
     boot_timer_set(&c->timers, &c->route.tick, 0);
 }
 
+static uint64_t ping_limit_ns(const struct client_peer *p)
+{
+    /* All clients of a host are forwarded together.  Their handshakes delay each other's responses,
+     * and a new search would add more handshakes. */
+    return (p == &p->client->route.forwarded ? SILENT_MS : SUSPECT_MS) * NS_PER_MS;
+}
+
+static bool is_pong_late(const struct client_peer *p, uint64_t now)
+{
+    return p->pinged_mono_ns != 0 && now - p->pinged_mono_ns > ping_limit_ns(p);
+}
+
+/* Return true if `p` is another address of the primary's node, whose connection works.  A change to
+ * `p` would discard the pending responses, and a slow commit would cause the same change again. */
+static bool duplicates_primary(const struct client_peer *p, uint64_t now)
+{
+    const struct client_peer *primary = p->client->route.primary;
+    return primary != NULL && p->node_id == primary->node_id && !is_pong_late(primary, now);
+}
+
 /* Return true if the current leader `p` responds so slowly that another node's claim to leadership
  * should be accepted. */
 static bool suspect(const struct client *c, const struct client_peer *p, uint64_t now)
 {
-    /* All clients of a host are forwarded together.  Their handshakes delay each other's responses,
-     * and a new search would add more handshakes. */
-    uint64_t limit_ns = (p == &c->route.forwarded ? SILENT_MS : SUSPECT_MS) * NS_PER_MS;
-    if (p->pinged_mono_ns != 0 && now - p->pinged_mono_ns > limit_ns)
+    if (is_pong_late(p, now))
         return true;
     uint64_t boot = clock_boot_ns(c->config.clock);
     const struct command *k = TAILQ_FIRST(&c->commands.assigned);
@@ -212,7 +229,7 @@ static bool suspect(const struct client *c, const struct client_peer *p, uint64_
      * that wait for locks accumulate at the front of the list. */
     for (unsigned i = 0; k != NULL && i < 64; i++, k = TAILQ_NEXT(k, link))
         if (k->state == COMMAND_SENT && k->serial == p->serial &&
-            boot - k->last_boot_ns > 3 * limit_ns)
+            boot - k->last_boot_ns > 3 * ping_limit_ns(p))
             return true;
     return false;
 }
@@ -321,7 +338,8 @@ static void on_leader_report(struct client *c,
         return;
     }
     if (p->claims_leader) {
-        if (r->primary == NULL || forward_is_bypassed(p) || suspect(c, r->primary, now_mono(c)))
+        if (r->primary == NULL || forward_is_bypassed(p) ||
+            (suspect(c, r->primary, now_mono(c)) && !duplicates_primary(p, now_mono(c))))
             promote(c, p);
         return;
     }
@@ -687,7 +705,8 @@ static void seek_leader(struct client *c)
     /* Start with the first configured address only, and try all addresses from the next tick on. */
     unsigned n = r->n_connections == 0 ? 1 : r->n_peers;
     for (unsigned i = 0; i < n && i < r->n_peers; i++)
-        if (r->peers[i] != r->primary)
+        if (r->peers[i] != r->primary &&
+            (forward_is_bypassed(r->peers[i]) || !duplicates_primary(r->peers[i], now)))
             seek_peer(r->peers[i], now);
     try_best(c, now);
 }
