@@ -2,14 +2,18 @@
  *
  * The leader assesses all nodes, and sends each follower its result.  A node is sick if it is late by
  * LATE_MS, and by FACTOR times as much as the best voter.  Nodes that are equally slow thus stay
- * healthy, and leadership does not circulate among them. */
+ * healthy, and leadership does not circulate among them.
+ *
+ * A leader with a stalled disk still commits through its followers, but cannot store a vote.  Before it
+ * gives way, the followers therefore probe each other, to find one that can win without that vote. */
 #include "raftstore/replica/replica_impl.h"
 
 #include "raftstore/wire/health.h"
 
 #define CHECKUP_NS  (100 * NS_PER_MS)
-#define FRESH_NS    (2 * NS_PER_S) /* A Checkup is valid for this long. */
-#define SLOW_MS     250u           /* Writes that keep taking this long cause a warning. */
+#define FRESH_NS    (2 * NS_PER_S)   /* A Checkup is valid for this long. */
+#define PROBE_NS    (5 * CHECKUP_NS) /* The response to a probe is valid for this long. */
+#define SLOW_MS     250u             /* Writes that keep taking this long cause a warning. */
 #define LATE_MS     5000u
 #define HUNG_MS     60000u /* A node that is this late is sick, whatever the others do. */
 #define FACTOR      4u
@@ -83,6 +87,11 @@ void replica_set_refuses_clients(struct replica *r, bool refuses)
 
 /* ---- Checkups ---------------------------------------------------------------------------- */
 
+static bool accepts_checkups(const struct peer *p)
+{
+    return p->level_known && p->level >= LOCK_LEVEL_CHECKUPS;
+}
+
 static void send_checkup(struct replica *r, uint64_t to, Hf__Checkup *m)
 {
     Hf__PeerFrame frame = HF__PEER_FRAME__INIT;
@@ -91,23 +100,77 @@ static void send_checkup(struct replica *r, uint64_t to, Hf__Checkup *m)
     r->io->send(r->io_arg, to, &frame);
 }
 
+static bool is_voter(const struct replica *r, uint64_t id)
+{
+    const struct raft_server *s = replica_member(r, id);
+    return s != NULL && s->role == RAFT_VOTER;
+}
+
+/* Return true if a follower has stored the entry that this leader is late with. */
+static bool can_store_vote(const struct replica *r, uint64_t id)
+{
+    raft_index match = 0;
+    return id != r->config.id && is_voter(r, id) && raft_match_index(&r->core, id, &match) == 0 &&
+           match >= r->health.stalled_index && health_is_good(replica_health(r, id));
+}
+
+static bool reports_own_quorum(const struct replica *r, uint64_t from, const Hf__Checkup *m)
+{
+    unsigned n_votes = 1;
+    if (!replica_is_leader(r) || r->health.stalled_index == 0 || !can_store_vote(r, from))
+        return false;
+    for (size_t i = 0; i < m->n_reached && i < REPLICA_MEMBERS_MAX; i++)
+        n_votes += can_store_vote(r, m->reached[i]);
+    return 2 * n_votes > replica_voters(r);
+}
+
+/* Probe the other followers.  Return: the number of those that have responded lately, in `ret_ids`. */
+static size_t probe_voters(struct replica *r, uint64_t ret_ids[REPLICA_MEMBERS_MAX])
+{
+    Hf__Checkup probe = HF__CHECKUP__INIT;
+    size_t n = 0;
+    probe.is_probe = true;
+    for (unsigned i = 0; i < r->n_peers; i++) {
+        const struct peer *p = &r->peers[i];
+        if (p->id == r->followed_id || !is_voter(r, p->id) || !accepts_checkups(p))
+            continue;
+        send_checkup(r, p->id, &probe);
+        if (p->checkup_ns != 0 && r->now_ns - p->checkup_ns < PROBE_NS)
+            ret_ids[n++] = p->id;
+    }
+    return n;
+}
+
+static void respond(struct replica *r, uint64_t to, bool lists_reached)
+{
+    uint64_t reached[REPLICA_MEMBERS_MAX];
+    Hf__Checkup response = HF__CHECKUP__INIT;
+    response.write_ms = write_duration_ms(r);
+    response.refuses_clients = r->health.refuses_ns != 0;
+    response.reached = reached;
+    response.n_reached = lists_reached ? probe_voters(r, reached) : 0;
+    send_checkup(r, to, &response);
+}
+
 void health_receive(struct replica *r, uint64_t from, const Hf__Checkup *m)
 {
     struct peer *p = replica_peer(r, from);
+    if (m->is_probe) {
+        respond(r, from, false);
+        return;
+    }
     if (m->term == 0 && p != NULL) {
         p->checkup_ns = r->now_ns;
         p->write_ms = m->write_ms < HUNG_MS ? m->write_ms : HUNG_MS;
         p->refuses_clients = m->refuses_clients;
+        p->has_own_quorum = reports_own_quorum(r, from, m);
     }
     if (m->term != r->core.current_term || m->term != r->followed_term || from != r->followed_id)
         return;
     r->health.checkup_ns = r->now_ns;
     r->health.verdict = m->health;
     propose_note_time(r, m->term, m->stamp_ns);
-    Hf__Checkup response = HF__CHECKUP__INIT;
-    response.write_ms = write_duration_ms(r);
-    response.refuses_clients = r->health.refuses_ns != 0;
-    send_checkup(r, from, &response);
+    respond(r, from, m->seeks_successor);
 }
 
 static void send_checkups(struct replica *r)
@@ -115,10 +178,11 @@ static void send_checkups(struct replica *r)
     Hf__Checkup m = HF__CHECKUP__INIT;
     m.term = r->core.current_term;
     m.stamp_ns = propose_cluster_now_ns(r, r->now_ns);
+    m.seeks_successor = r->health.stalled_index != 0;
     propose_note_time(r, m.term, m.stamp_ns);
     for (unsigned i = 0; i < r->n_peers; i++) {
         const struct peer *p = &r->peers[i];
-        if (!p->level_known || p->level < LOCK_LEVEL_CHECKUPS || replica_member(r, p->id) == NULL)
+        if (!accepts_checkups(p) || replica_member(r, p->id) == NULL)
             continue;
         m.health = replica_health(r, p->id);
         send_checkup(r, p->id, &m);
@@ -138,9 +202,19 @@ static bool is_outpaced(struct replica *r)
     return age_ns >= GIVE_WAY_NS && age_ns > FACTOR * (w->committed_ns - w->issued_ns);
 }
 
+/* The search for a successor starts early, so that it does not delay the change of leaders. */
+static uint64_t find_stalled_index(struct replica *r)
+{
+    const struct pending_write *w = write_oldest_committed(r);
+    return w != NULL && r->now_ns - w->issued_ns >= GIVE_WAY_NS / 4 ? w->report_index : 0;
+}
+
 bool health_could_lead(const struct replica *r, uint64_t id)
 {
     const struct peer *p = find_peer(r, id);
+    if (r->health.stalled_index != 0 && !(is_fresh(r, p->checkup_ns) && p->has_own_quorum) &&
+        replica_rule(r, RULE_ABLE_SUCCESSOR))
+        return false;
     return health_is_good(replica_health(r, id)) &&
            !(is_fresh(r, p->checkup_ns) && p->refuses_clients);
 }
@@ -171,7 +245,8 @@ static void continue_giving_way(struct replica *r)
                         .last_log_index = log_last(&r->log),
                         .last_log_term = replica_view(r).last_term},
     };
-    if (raft_match_index(&r->core, m.server_id, &match) == 0 && match == log_last(&r->log)) {
+    if (raft_match_index(&r->core, m.server_id, &match) == 0 && match == log_last(&r->log) &&
+        health_could_lead(r, m.server_id)) {
         codec_send(r, &m);
         r->health.successor = 0;
     }
@@ -191,6 +266,7 @@ void health_flush(struct replica *r)
 {
     if (!replica_is_leader(r) || !r->ready)
         return;
+    r->health.stalled_index = find_stalled_index(r);
     if (r->now_ns - r->health.sent_ns >= CHECKUP_NS) {
         r->health.sent_ns = r->now_ns;
         send_checkups(r);

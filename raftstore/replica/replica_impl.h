@@ -167,6 +167,7 @@ struct peer {
     /* The arrival time and contents of the peer's last Checkup response. */
     uint64_t checkup_ns, write_ms;
     bool refuses_clients;
+    bool has_own_quorum;   /* It reaches a quorum of working voters that excludes this leader. */
     uint64_t connected_ns; /* When the connection last came up. */
     bool connected;
     /* The peer has requested a vote with only the initial configuration in its log, which shows
@@ -325,6 +326,7 @@ struct replica_health {
     /* A leader that gives way proposes nothing until `pause_end_ns`, so `successor` can catch up. */
     uint64_t successor, pause_end_ns, retry_ns;
     unsigned n_attempts;
+    uint64_t stalled_index; /* Leader: a committed entry that its disk is late with; 0 = none. */
 };
 
 /* Every file may read all of it.  Each sub-struct names the file that is responsible for it. */

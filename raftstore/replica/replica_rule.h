@@ -41,9 +41,10 @@ enum replica_rule {
     /* An unresolved lock table digest mismatch stops a node only if its digest differs from the
      * leader's. */
     RULE_DISPUTE_LEADER,
-    RULE_LEVEL_OF_ALL, /* The feature level rises only when all members support it. */
-    RULE_LISTEN_FIRST, /* A stalled node reads pending input before it starts an election. */
-    RULE_FEW_STALL,    /* The leader keeps a quorum among nodes that never block on disk. */
+    RULE_LEVEL_OF_ALL,   /* The feature level rises only when all members support it. */
+    RULE_LISTEN_FIRST,   /* A stalled node reads pending input before it starts an election. */
+    RULE_FEW_STALL,      /* The leader keeps a quorum among nodes that never block on disk. */
+    RULE_ABLE_SUCCESSOR, /* A stalled leader gives way only to a node that needs no vote from it. */
     RULE_N,
 };
 

@@ -1,7 +1,8 @@
 /* The mode --lasting checks progress under faults that never heal.  Each disk and link has its own
  * latency.  After a cold start, the leader restarts, a follower returns with an older log, and then
- * either the leader dies or one disk hangs.  Commits may pause only for a time that follows from the
- * latencies of the best quorum. */
+ * either the leader dies or one disk hangs.  Before a leader's disk hangs, links between its followers
+ * may fail silently.  Commits may pause only for a time that follows from the latencies of the best
+ * quorum. */
 #include "tests/sim/sim.h"
 
 #define POLL_NS  (20 * MS)
@@ -9,7 +10,7 @@
 #define ROUNDS   24u         /* Round trips with a sync: a few elections, and the first commit. */
 #define NEVER_NS (UINT64_C(1) << 52)
 
-enum phase { COLD, RESTARTED, REVERTED, CRIPPLED, DONE };
+enum phase { COLD, RESTARTED, REVERTED, PARTITIONED, CRIPPLED, DONE };
 
 /* Return a latency from 30 us to 2 s, with each power of two equally likely. */
 static uint64_t draw_ns(struct world *w, unsigned n_doublings)
@@ -22,8 +23,9 @@ static uint64_t round_ns(const struct world *w, unsigned from)
 {
     uint64_t ns[NODES_MAX], best_ns = NEVER_NS;
     for (unsigned i = 0; i < w->n_nodes; i++)
-        ns[i] = w->nodes[i].is_cut_off ? NEVER_NS
-                                       : w->lasting.disk_ns[i] + 2 * w->lasting.link_ns[from][i];
+        ns[i] = w->nodes[i].is_cut_off || w->blocked[from][i] || w->blocked[i][from]
+                    ? NEVER_NS
+                    : w->lasting.disk_ns[i] + 2 * w->lasting.link_ns[from][i];
     for (unsigned i = 0; i < w->n_nodes; i++) {
         unsigned n_faster = 0;
         for (unsigned k = 0; k < w->n_nodes; k++)
@@ -46,6 +48,8 @@ static uint64_t bound_ns(const struct world *w)
         if (n->up && replica_view(n->replica).state == RAFT_LEADER && ns > leader_ns)
             leader_ns = ns;
     }
+    if (best_ns == NEVER_NS) /* No node can win an election, so the leader must stay. */
+        best_ns = 0;
     return FIXED_NS + ROUNDS * (best_ns > leader_ns ? best_ns : leader_ns);
 }
 
@@ -58,16 +62,47 @@ static void revert_follower(struct world *w, const struct node *leader)
     disk_revert(n, (size_t)world_between(w, 1, 20));
 }
 
+static void partition_followers(struct world *w, const struct node *leader)
+{
+    unsigned permille = (unsigned)world_between(w, 200, 1000);
+    w->lasting.hub = leader;
+    for (unsigned i = 0; i < w->n_nodes; i++) {
+        for (unsigned k = 0; k < w->n_nodes; k++) {
+            w->blocked[i][k] =
+                i != k && i != leader->number && k != leader->number && world_chance(w, permille);
+            if (w->blocked[i][k])
+                world_trace(w, "link %u>%u fails", i + 1, k + 1);
+        }
+    }
+}
+
+static bool has_successor(const struct world *w, const struct node *leader)
+{
+    for (unsigned i = 0; i < w->n_nodes; i++) {
+        if (i != leader->number && round_ns(w, i) < NEVER_NS)
+            return true;
+    }
+    return false;
+}
+
 static void begin_phase(struct world *w, struct node *leader)
 {
     struct lasting *l = &w->lasting;
     l->phase++;
+    if (l->phase == PARTITIONED && !world_chance(w, 350))
+        l->phase++;
     l->phase_ns = w->now_ns;
     world_trace(w, "phase %u", l->phase);
     if (l->phase == RESTARTED) {
         node_crash(leader, world_between(w, MS, 500 * MS));
     } else if (l->phase == REVERTED) {
         revert_follower(w, leader);
+    } else if (l->phase == PARTITIONED) {
+        partition_followers(w, leader);
+    } else if (l->phase == CRIPPLED && l->hub != NULL) {
+        /* Another leader may not have a quorum without its own disk. */
+        if (l->hub == leader)
+            l->disk_ns[leader->number] = NEVER_NS;
     } else if (l->phase == CRIPPLED && world_chance(w, 400)) {
         leader->is_cut_off = true;
         node_crash(leader, NEVER_NS);
@@ -83,7 +118,7 @@ static const char *unfinished(const struct world *w, const struct node *leader)
     uint64_t since_ns = l->term_ns > l->phase_ns ? l->term_ns : l->phase_ns;
     if (leader == NULL || l->commit_ns < since_ns + 3000 * MS + 3 * l->slowest_ns)
         return "no leader stays in office";
-    if (l->disk_ns[leader->number] == NEVER_NS)
+    if (l->disk_ns[leader->number] == NEVER_NS && has_successor(w, leader))
         return "a node with a hung disk still leads";
     if (l->phase == REVERTED &&
         replica_view(l->reverted->replica).applied_index < l->repaired_index)

@@ -38,6 +38,7 @@ static const char *const rule_names[RULE_N] = {
     [RULE_LEVEL_OF_ALL] = "level-of-all",
     [RULE_LISTEN_FIRST] = "listen-first",
     [RULE_FEW_STALL] = "few-stall",
+    [RULE_ABLE_SUCCESSOR] = "able-successor",
 };
 
 struct arguments {

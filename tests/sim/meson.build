@@ -188,6 +188,14 @@ foreach rule : ['vote-first', 'read-round', 'own-stamp', 'level-of-all', 'listen
   )
 endforeach
 
+test(
+  'sim-notices-able-successor',
+  sim_exe,
+  args: ['--seeds', '1-100', '--lasting', '--rule-off', 'able-successor', '--expect-failure'],
+  suite: 'sim',
+  timeout: 300,
+)
+
 # Check that every mutation still applies.  Run tests/sim/mutations to check that each is detected.
 test('sim-mutations-apply', find_program('mutations'), args: '--check', suite: 'sim')
 

@@ -266,8 +266,9 @@ struct lasting {
     unsigned phase, load_permille;
     uint64_t phase_ns;
     uint64_t term, term_ns, commit_index,
-        commit_ns;     /* The newest values, and when they were seen. */
-    uint64_t bound_ns; /* The allowed pause after that commit. */
+        commit_ns;          /* The newest values, and when they were seen. */
+    uint64_t bound_ns;      /* The allowed pause after that commit. */
+    const struct node *hub; /* The leader when the links between its followers failed, or NULL. */
     const struct node *reverted;
     uint64_t repaired_index;
 };
