@@ -124,6 +124,8 @@ static bool is_drained(struct node *n)
  * may run on the event loop thread, which saves waking the store's writer thread. */
 static void write_log(struct node *n)
 {
+    if (node_is_alive(n) && replica_is_gathering(n->replica))
+        return;
     if (!store_flush(n->store, node_is_alive(n) && replica_may_stall(n->replica)))
         return;
     if (node_is_alive(n))

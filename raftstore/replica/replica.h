@@ -343,6 +343,10 @@ void replica_send_heartbeats(struct replica *r);
  * leader, when every vote counts. */
 bool replica_may_stall(const struct replica *r);
 
+/* Return true while a leader that was elected on slow disks waits for its clients to find it.  The
+ * caller should start no write, so that one sync stores the term's first entries and their commands. */
+bool replica_is_gathering(const struct replica *r);
+
 /* Views. ----------------------------------------------------------------------------------- */
 
 /* Return the applied lock table. Any input to the replica can change it. */

@@ -73,7 +73,7 @@ void catch_up_on_result(struct replica *r,
 void catch_up_trim(struct replica *r, struct peer *p, struct raft_append_entries *m)
 {
     /* Entries are wasted until the end of the follower's log has been found. */
-    if (p->rejects)
+    if (p->rejects || replica_is_gathering(r))
         m->n_entries = 0;
     if (m->n_entries == 0)
         return;

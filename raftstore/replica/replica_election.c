@@ -6,6 +6,10 @@
  * and several round trips to hear from a winner.  None of this affects safety, which rests on the votes. */
 #include "raftstore/replica/replica_impl.h"
 
+#define GATHER_NS (50 * NS_PER_MS) /* A client without a leader asks every 25 to 31 ms. */
+/* After a vote that took this long, a further sync would cost much more than GATHER_NS. */
+#define SLOW_VOTE_NS (4 * GATHER_NS)
+
 static uint64_t timeout_ns(const struct replica *r)
 {
     return replica_election_ms(r) * NS_PER_MS;
@@ -120,6 +124,11 @@ static void count_pre_vote(struct replica *r, uint64_t from, uint64_t term)
 bool election_on_result(struct replica *r, uint64_t from, const Hf__RequestVoteResult *m)
 {
     uint64_t next_term = r->core.current_term + 1;
+    /* If this vote decides the election, libraft sends the term's first entry in the same step. */
+    if (awaits_votes(r) && !m->pre_vote) {
+        bool is_slow = m->asked_ns != 0 && m->asked_ns + SLOW_VOTE_NS < r->now_ns;
+        r->lead.gather_until_ns = is_slow ? r->now_ns + GATHER_NS : 0;
+    }
     if (r->core.state != RAFT_CANDIDATE || !m->pre_vote || m->term > next_term)
         return false;
     if (!m->vote_granted || m->term != next_term || !is_calm(r, m))

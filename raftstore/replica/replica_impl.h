@@ -245,6 +245,7 @@ struct replica_applying {
 /* The leader's term and cluster time; replica_propose.c maintains them. */
 struct replica_leading {
     bool term_start_wanted;
+    uint64_t gather_until_ns; /* See replica_is_gathering(); 0 once the commands are in the log. */
     uint64_t base_stamp_ns, elected_at_ns;
     uint64_t last_stamp_ns;              /* Highest timestamp assigned to a command. */
     uint64_t heard_term, heard_stamp_ns; /* The newest cluster time that a leader has announced. */

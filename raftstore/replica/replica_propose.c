@@ -470,10 +470,8 @@ static bool pipeline_has_room(const struct replica *r)
                                   r->queue.n >= inflight_at(r, r->inflight.n - 1)->n);
 }
 
-void propose_flush(struct replica *r)
+static void propose_pending(struct replica *r)
 {
-    if (r->state != RAFT_LEADER)
-        return;
     propose_tick(r);
     if (health_is_giving_way(r))
         return;
@@ -484,6 +482,19 @@ void propose_flush(struct replica *r)
         if (!propose_queued(r))
             return;
     }
+}
+
+bool replica_is_gathering(const struct replica *r)
+{
+    return replica_is_leader(r) && r->lead.gather_until_ns != 0;
+}
+
+void propose_flush(struct replica *r)
+{
+    if (r->state != RAFT_LEADER || r->now_ns < r->lead.gather_until_ns)
+        return;
+    propose_pending(r);
+    r->lead.gather_until_ns = 0; /* The next heartbeat carries all these entries together. */
 }
 
 /* Return the local time at which the next tick is due, or UINT64_MAX. */
@@ -501,6 +512,8 @@ uint64_t propose_wake_ns(const struct replica *r)
 {
     if (r->state != RAFT_LEADER)
         return UINT64_MAX;
+    if (replica_is_gathering(r))
+        return r->lead.gather_until_ns;
     uint64_t tick_ns = tick_wake_ns(r);
     return may_defer(r) && r->queue.defer_until_ns < tick_ns ? r->queue.defer_until_ns : tick_ns;
 }
