@@ -84,6 +84,11 @@ uv_stream_t *stream_handle(struct stream *s)
     return (uv_stream_t *)&s->tcp;
 }
 
+void stream_resend_early(struct stream *s)
+{
+    (void)s;
+}
+
 int stream_start(struct stream *s,
                  const struct stream_ops *ops,
                  void *arg,
