@@ -10,6 +10,8 @@
 #include <bsd/sys/tree.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #define CHUNK_BYTES (128u * 1024u)
 #define BUCKET_BITS 14u
@@ -157,7 +159,12 @@ static struct chunk *take_oldest(struct events *e)
 
 static void drop_oldest(struct events *e)
 {
-    free(take_oldest(e));
+    struct chunk *c = take_oldest(e);
+    size_t page = (size_t)sysconf(_SC_PAGESIZE), head = -(uintptr_t)c->data % page;
+    /* Long-lived objects lie between the chunks, so free() alone returns no memory to the system. */
+    if (c->room > head)
+        (void)madvise(c->data + head, (c->room - head) / page * page, MADV_DONTNEED);
+    free(c);
 }
 
 void events_free(struct events *e)
