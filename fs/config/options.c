@@ -299,7 +299,7 @@ int options_parse(int argc,
         .timeout_ms = 10000,
         .history_age_ms = HISTORY_AGE_MS,
         .history_mib = HISTORY_MIB,
-        .dircache_ms = OPTIONS_DIRCACHE_MS,
+        .dircache_ms = OPTIONS_DIRCACHE_ADAPTS,
         .trace_ratio = OTLP_RATIO_NONE,
         .log_level = LOG_LEVEL_INFO,
     };

@@ -13,11 +13,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Default of `dircache=`.  It is just long enough for the kernel's permission check to reuse the
+/* Shortest default of `dircache=`.  It is just long enough for the kernel's permission check to reuse the
  * attributes from the preceding lookup.  Every path walk still queries the cluster, except for the
  * mount's root and working directories.  A value of 0 reduces acquire throughput by a third, and
  * larger values gain nothing measurable. */
-#define OPTIONS_DIRCACHE_MS 10u
+#define OPTIONS_DIRCACHE_MS     10u
+#define OPTIONS_DIRCACHE_ADAPTS UINT64_MAX /* The option is not given (fs/core/dircache.h). */
 
 /* Whether to make the directory underneath the mount immutable (fs/sys/mount_point.h). */
 enum guard_mode {

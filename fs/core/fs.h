@@ -7,6 +7,7 @@
 
 #include "fs/config/options.h"
 #include "fs/core/cached_size.h"
+#include "fs/core/dircache.h"
 #include "fs/core/fuse_stats.h"
 #include "fs/core/grace_period.h"
 #include "fs/core/inode.h"
@@ -169,6 +170,7 @@ struct fs {
     struct mkstemp_guard mkstemp_guard;
     struct lookup_repeat lookup_repeat;
     struct timed_out_walks timed_out_walks;
+    struct dircache dircache;
     struct dir_refresh *dir_refresh; /* Busy directories (fs/ops/dir_refresh.h). */
     struct unconfirmed_lookup unconfirmed[FS_UNCONFIRMED_LOOKUPS]; /* Indexed by thread ID. */
     struct detached_call *detached_calls; /* Left by version 0.3.0; see fs/recovery. */

@@ -56,7 +56,8 @@ static bool parent_was_uncached(struct fs *fs, const struct timed_out_lookup *la
     const struct inode *parent = inode_get(&fs->inodes, last->parent);
     if (parent == NULL)
         return true; /* The directories below `.holdfast` are never cached. */
-    uint64_t cached_ns = (fs->options->dircache_ms + KERNEL_CACHE_SLACK_MS) * NS_PER_MS;
+    uint64_t cached_ns =
+        dircache_period_ns(&fs->dircache, fs->options) + KERNEL_CACHE_SLACK_MS * NS_PER_MS;
     return parent->kind == INODE_DIRECTORY &&
            (parent->asked_mono_ns == 0 || parent->asked_mono_ns + cached_ns < last->failed_mono_ns);
 }

@@ -173,7 +173,7 @@ bool attr_inode_locked(struct fs *fs, const struct inode *inode, struct stat *re
 
 double attr_directory_fresh_s(const struct fs *fs, const struct inode *inode)
 {
-    uint64_t until = inode->asked_mono_ns + fs->options->dircache_ms * NS_PER_MS;
+    uint64_t until = inode->asked_mono_ns + dircache_period_ns(&fs->dircache, fs->options);
     uint64_t now = clock_mono_ns(clock_system());
     return inode->asked_mono_ns != 0 && now < until ? (double)(until - now) / NS_PER_S : 0;
 }
