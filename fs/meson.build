@@ -179,6 +179,7 @@ fs_proxy_sources = files(
   'proxy/legacy_clients.c',
   'proxy/connection.c',
   'proxy/socket_dir.c',
+  'proxy/spare.c',
   'proxy/request.c',
 )
 

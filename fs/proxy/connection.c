@@ -11,9 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define DIAL_MS         1000u
 #define SILENT_MS       2000u /* Wait for a hello after which new clients try other nodes first. */
-#define USER_TIMEOUT_MS 10000u
 #define HELLO_BYTES_MAX 4096u
 /* Unsent output per client above which reading from the node pauses. */
 #define BACKLOG_BYTES (256u * 1024u)
@@ -168,19 +166,26 @@ static const char *check_node(const struct proxy_connection *l, const Hf__NodeFr
     return NULL;
 }
 
-static void on_node_hello(struct proxy_connection *l, struct bytes body)
+static int on_node_hello(struct proxy_connection *l, struct bytes body)
 {
     struct arena arena;
     arena_init(&arena);
     Hf__NodeFrame *frame = (Hf__NodeFrame *)pack_parse(&arena, &hf__node_frame__descriptor, body);
     bool failed = frame != NULL && frame->body_case == HF__NODE_FRAME__BODY_FAILURE;
     const char *why = failed ? NULL : check_node(l, frame);
+    if (failed && l->took_spare) { /* The node may have refused only the spare connection. */
+        arena_deinit(&arena);
+        return -ECONNRESET;
+    }
     if (failed) {
         frame_add(stream_out(l->near), body);
     } else if (why == NULL) {
         frame->hello->proxy_level = LEVEL_NEWEST;
         pack_add_frame(stream_out(l->near), &frame->base);
         learn_members(l->proxy, frame->hello->members, frame->hello->n_members);
+        if (frame->hello->keeps_spares &&
+            frame->hello->leader_id == WIRE_HELLO_SENDER(frame->hello))
+            proxy_spare_prepare(l->proxy, l->nodes[l->n_tried - 1].address);
     }
     arena_deinit(&arena);
     if (why != NULL) {
@@ -193,6 +198,7 @@ static void on_node_hello(struct proxy_connection *l, struct bytes body)
         l->nodes = NULL;
         proxy_connection_pace(l);
     }
+    return 0;
 }
 
 /* A node announces new members in a Pong without a request ID, so that field comes first. */
@@ -212,10 +218,8 @@ static void check_for_members(struct proxy *r, struct bytes body)
 static int on_far_frame(void *arg, struct bytes body)
 {
     struct proxy_connection *l = arg;
-    if (!l->greeted) {
-        on_node_hello(l, body);
-        return 0;
-    }
+    if (!l->greeted)
+        return on_node_hello(l, body);
     if (!proxy_turn_admits(l, body.size))
         return STREAM_LATER;
     struct active_request outer = crash_context_enter(REQUEST_SOCKET, l->user.uid, "response");
@@ -233,6 +237,7 @@ static void on_far_ended(void *arg, int status)
     struct proxy_connection *l = arg;
     const char *tls_error = status == -EACCES ? stream_tls_error(l->far) : "";
     l->far = NULL;
+    l->n_tried -= l->took_spare; /* The same node may accept a new connection. */
     if (l->greeted)
         proxy_connection_close(l); /* The client reconnects and retries its own requests. */
     else
@@ -245,22 +250,27 @@ static const struct stream_ops far_ops = {
     .drained = on_far_drained,
 };
 
+static int send_hello(struct proxy_connection *l, struct stream *s)
+{
+    l->far = s;
+    stream_share(s);
+    int status = stream_start(s, &far_ops, l, FRAME_NODE_BYTES_MAX, PROXY_USER_TIMEOUT_MS);
+    if (status == 0)
+        buf_add(stream_out(s), l->hello.data, l->hello.size);
+    return status;
+}
+
 static void on_dialed(void *arg, int status, struct stream *s)
 {
     struct proxy_connection *l = arg;
     l->dial = NULL;
-    if (status == 0) {
-        l->far = s;
-        stream_share(s);
-        status = stream_start(s, &far_ops, l, FRAME_NODE_BYTES_MAX, USER_TIMEOUT_MS);
-    }
+    if (status == 0)
+        status = send_hello(l, s);
     if (status < 0) {
         stream_close(l->far);
         l->far = NULL;
         dial_next(l, uv_strerror(status));
-        return;
     }
-    buf_add(stream_out(s), l->hello.data, l->hello.size);
 }
 
 /* Return an allocated message if the mount's certificate is not valid now, or NULL.  A node that
@@ -284,8 +294,13 @@ static void dial_next(struct proxy_connection *l, const char *why)
 {
     struct address a;
     if (l->n_tried < l->n_nodes && address_parse(l->nodes[l->n_tried].address, &a) == 0) {
-        l->n_tried++;
-        l->dial = dial_start(&l->proxy->hub, &a, DIAL_MS, on_dialed, l);
+        const char *address = l->nodes[l->n_tried++].address;
+        struct stream *spare = why == NULL ? proxy_spare_take(l->proxy, address) : NULL;
+        l->took_spare = spare != NULL;
+        if (l->took_spare)
+            (void)send_hello(l, spare); /* Cannot fail for a running stream. */
+        else
+            l->dial = dial_start(&l->proxy->hub, &a, PROXY_DIAL_MS, on_dialed, l);
         return;
     }
     char text[600], *invalid = certificate_problem(l->proxy);

@@ -218,8 +218,10 @@ bool proxy_each_session(const struct proxy *r,
 
 void proxy_set_tls(struct proxy *r, struct tls_context *tls)
 {
-    if (r != NULL)
-        stream_hub_set_tls(&r->hub, tls);
+    if (r == NULL)
+        return;
+    stream_hub_set_tls(&r->hub, tls);
+    proxy_spare_close(r);
 }
 
 void proxy_close(struct proxy *r)
@@ -229,6 +231,7 @@ void proxy_close(struct proxy *r)
         return;
     r->closed = true;
     r->fs->socket = NULL;
+    proxy_spare_close(r);
     while ((l = LIST_FIRST(&r->links)) != NULL)
         proxy_connection_close(l);
     while (!TAILQ_EMPTY(&r->deferred))

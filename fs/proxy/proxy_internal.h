@@ -4,6 +4,7 @@
  *     socket_dir.c      the listening socket, in the supervisor
  *     quota.c           limits on connections
  *     connection.c      one client and its node: handshake and forwarding
+ *     spare.c           a connection to the leader for the next client
  *     legacy_clients.c  clients of version 0.2.0 that no longer send the key
  *     request.c         authorizing and forwarding requests in order
  *     lookup.c          querying the facts that authorization needs
@@ -23,6 +24,9 @@
 /* Limit on a client's pending requests whose responses the proxy must inspect or filter. */
 #define PROXY_AWAITED_MAX 64u
 
+#define PROXY_DIAL_MS         1000u
+#define PROXY_USER_TIMEOUT_MS 10000u
+
 /* A session that an unprivileged user opened through the proxy. No other unprivileged user may use
  * it. */
 struct proxy_session {
@@ -40,6 +44,12 @@ struct proxy_node {
     char address[300];
 };
 
+struct proxy_spare {
+    char address[300];
+    struct dial *dial;     /* NULL unless the connection is being made. */
+    struct stream *stream; /* NULL unless it is made. */
+};
+
 struct proxy {
     struct fs *fs;
     const char *host;
@@ -54,6 +64,7 @@ struct proxy {
     TAILQ_HEAD(, proxy_connection) deferred; /* Connections that wait for a later turn. */
     LIST_HEAD(, proxy_connection) links;
     struct proxy_quota quota;
+    struct proxy_spare spare;
     unsigned n_sessions;         /* Connections whose session_ttl_ms is set. */
     struct active_request fatal; /* The request that the previous daemon died in. */
     uint64_t barred_until_ms;    /* Loop time until which that request's user is refused. */
@@ -108,6 +119,7 @@ struct proxy_connection {
     struct proxy_node *nodes; /* The nodes to try to connect to, in order. Owned. */
     unsigned n_nodes, n_tried;
     struct buf hello; /* The hello frame to send to the node. */
+    bool took_spare;  /* `far` was the spare connection, which may have died unnoticed. */
     bool greeted;     /* The handshake with the node is complete. */
     bool admitted;    /* The connection counts against the quota. */
     bool closed;
@@ -147,6 +159,15 @@ void proxy_connection_set_ttl(struct proxy_connection *l, uint64_t ttl_ms);
 /* Apply flow control: pause reading from the client while the handshake is incomplete, too many of
  * its requests are queued, or too much output to the node is unsent. Otherwise resume reading. */
 void proxy_connection_pace(struct proxy_connection *l);
+
+/* ---- spare.c ---- */
+
+/* Make a spare connection to this node, unless there is one.  A failure is ignored. */
+void proxy_spare_prepare(struct proxy *r, const char *address);
+
+/* Return the spare connection if it leads to this node, or NULL.  The caller must start the stream. */
+struct stream *proxy_spare_take(struct proxy *r, const char *address);
+void proxy_spare_close(struct proxy *r);
 
 /* ---- legacy_clients.c ----------------------------------------------------------------------- */
 

@@ -38,6 +38,14 @@ static void discard_queued(struct conn *c)
     }
 }
 
+void conn_move(struct conn *c, struct conn_list *list)
+{
+    if (c->list != NULL)
+        TAILQ_REMOVE(c->list, c, link);
+    c->list = list;
+    TAILQ_INSERT_TAIL(list, c, link);
+}
+
 void conn_close(struct conn *c)
 {
     struct listener *l = c->listener;
@@ -55,7 +63,7 @@ void conn_close(struct conn *c)
         TAILQ_REMOVE(&l->surplus, c, link);
         l->n_surplus--;
     } else {
-        TAILQ_REMOVE(c->hello ? &l->conns : &l->fresh, c, link);
+        TAILQ_REMOVE(c->list, c, link);
         l->n_conns--;
     }
     l->output_bytes -= c->counted;
@@ -238,12 +246,14 @@ static void log_full(struct listener *l)
 }
 
 /* Close the oldest connection that has not sent its hello message, once it is older than GRACE_MS,
- * so that idle connections cannot lock out clients. */
+ * or else a spare one, so that idle connections cannot lock out clients. */
 static void make_room(struct listener *l)
 {
     struct conn *oldest = TAILQ_FIRST(&l->fresh);
     if (oldest != NULL && now_ms_of(l) - oldest->begin_ms > GRACE_MS)
         conn_close(oldest);
+    else if (!TAILQ_EMPTY(&l->spares))
+        conn_close(TAILQ_FIRST(&l->spares));
 }
 
 bool listener_is_full(const struct listener *l)
@@ -281,7 +291,7 @@ void listener_adopt(struct listener *l, struct stream *s)
         TAILQ_INSERT_TAIL(&l->surplus, c, link);
         l->n_surplus++;
     } else {
-        TAILQ_INSERT_TAIL(&l->fresh, c, link);
+        conn_move(c, &l->fresh);
         l->n_conns++;
         l->stats.accepted++;
     }
@@ -406,6 +416,7 @@ struct listener *listener_new(const struct listener_config *config)
     scheduler_init(&l->schedulers[LANE_READS], l->config.window, LISTENER_READ_WAIT_NS);
     TAILQ_INIT(&l->fresh);
     TAILQ_INIT(&l->conns);
+    TAILQ_INIT(&l->spares);
     TAILQ_INIT(&l->surplus);
     TAILQ_INIT(&l->turn.paused);
     TAILQ_INIT(&l->turn.readers);
@@ -489,7 +500,7 @@ void listener_close(struct listener *l, void (*closed)(void *arg), void *arg)
     l->closed = closed;
     l->closed_arg = arg;
     while ((c = TAILQ_FIRST(&l->fresh)) != NULL || (c = TAILQ_FIRST(&l->conns)) != NULL ||
-           (c = TAILQ_FIRST(&l->surplus)) != NULL)
+           (c = TAILQ_FIRST(&l->spares)) != NULL || (c = TAILQ_FIRST(&l->surplus)) != NULL)
         conn_close(c);
     l->n_binds_open = l->n_binds + 1;
     for (unsigned i = 0; i < l->n_binds; i++)

@@ -32,7 +32,8 @@ enum frame_origin {
 
 /* A client's connection. */
 struct conn {
-    TAILQ_ENTRY(conn) link; /* In listener.fresh until the hello, then in listener.conns. */
+    TAILQ_ENTRY(conn) link; /* In `list`. */
+    struct conn_list *list; /* listener.fresh or .spares until the hello, then listener.conns. */
     struct listener *listener;
     struct stream *stream;
     struct listener_requester requester; /* Cached by conn_requester(). */
@@ -101,6 +102,7 @@ struct listener {
     struct conn_list fresh; /* Connections without a hello, oldest first. */
     struct conn_list conns;
     /* Connections over the limit that wait for their refusal, oldest first. Not in `n_conns`. */
+    struct conn_list spares; /* Connections that a mount keeps for its next client. */
     struct conn_list surplus;
     unsigned n_surplus;
     struct holder_probe_queue probes;
@@ -124,6 +126,9 @@ struct listener {
  * will be disconnected. */
 struct buf *conn_out(struct conn *c);
 void conn_close(struct conn *c);
+
+/* Move a connection that is within the limit to the end of another of the listener's lists. */
+void conn_move(struct conn *c, struct conn_list *list);
 
 /* Return true if the limit on connections allows no further one. */
 bool listener_is_full(const struct listener *l);

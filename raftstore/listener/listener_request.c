@@ -163,13 +163,13 @@ static int on_hello(struct conn *c, const Hf__ClientHello *h)
     hello.leader_id = leader.id;
     hello.leader_client_address = (char *)(uintptr_t)leader.address;
     hello.level = level;
+    hello.keeps_spares = true;
     hello.reports_term = l->config.replica != NULL;
     l->config.members(l->config.arg, &l->arena, &hello);
     frame.body_case = HF__NODE_FRAME__BODY_HELLO;
     frame.hello = &hello;
     put(c, &frame);
-    TAILQ_REMOVE(&l->fresh, c, link);
-    TAILQ_INSERT_TAIL(&l->conns, c, link);
+    conn_move(c, &l->conns);
     c->hello = true;
     c->accepts_probes = h->level >= 1;
     if (l->config.audit != NULL)
@@ -700,7 +700,10 @@ static int dispatch(struct conn *c, const Hf__ClientFrame *f)
     if (!c->hello) {
         if (f->body_case != HF__CLIENT_FRAME__BODY_HELLO)
             return -EPROTO;
-        return on_hello(c, f->hello);
+        if (!f->hello->is_spare || c->list != &c->listener->fresh)
+            return on_hello(c, f->hello);
+        conn_move(c, &c->listener->spares);
+        return 0;
     }
     if (f->id == 0)
         return -EPROTO;
