@@ -44,7 +44,7 @@
 #define BEST_TRY_MS   100
 #define HANDSHAKE_MS  5000 /* How long a node waits for a client's hello. */
 #define PREFETCH_MS   60000
-#define TUNNEL_MS     2000 /* Maximum pause of a proxy client's leader search while a tunnel opens. */
+#define OPENING_MS    2000 /* Maximum pause of a proxy client's leader search for one handshake. */
 #define RELAY_WAIT_MS 10000u /* Minimum time to wait for a mount's proxy socket to reappear. */
 
 /* Input at this rate or above may be a backlog ahead of the pong, and pauses the ping timeouts. */
@@ -693,14 +693,20 @@ static void try_best(struct client *c, uint64_t now)
         route_connect(r->peers[best]);
 }
 
+static bool is_opening(const struct client_peer *p, uint64_t now)
+{
+    return p->conn != NULL && !p->greeted && now - p->tried_mono_ns < OPENING_MS * NS_PER_MS;
+}
+
 static void seek_leader(struct client *c)
 {
     struct route *r = &c->route;
     uint64_t now = now_mono(c);
-    const struct client_peer *tunnel = &r->forwarded;
-    /* Leave the proxy's quota and CPU to the tunnels, which all of its clients open concurrently. */
-    if (c->has_relay && tunnel->conn != NULL && !tunnel->greeted &&
-        now - tunnel->tried_mono_ns < TUNNEL_MS * NS_PER_MS)
+    /* All clients of a proxy open their tunnels together, and cron starts them together.  Further
+     * connections would take the proxy's quota and CPU, and it chooses the leader for the first. */
+    if (c->has_relay &&
+        (is_opening(&r->forwarded, now) ||
+         (r->n_connections == 1 && is_relay(r->peers[0]) && is_opening(r->peers[0], now))))
         return;
     /* Start with the first configured address only, and try all addresses from the next tick on. */
     unsigned n = r->n_connections == 0 ? 1 : r->n_peers;
