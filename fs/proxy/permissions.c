@@ -171,7 +171,8 @@ void proxy_lookups_for_command(const struct access_user *u,
             add_ancestor_lookups(ret, path);
             add_lookup(ret, (struct proxy_lookup){.path = path});
         }
-        if (c->op == LOCK_OP_CANCEL)
+        /* With LOCK_F_OWNER, the lock table itself checks that the hold has the user's owner. */
+        if (c->op == LOCK_OP_CANCEL || (own && (c->flags & LOCK_F_OWNER) != 0))
             continue;
         if (c->token != 0 && c->op != LOCK_OP_ACQUIRE)
             add_lookup(ret, (struct proxy_lookup){PROXY_LOOKUP_HOLD, path, {0}, c->token});

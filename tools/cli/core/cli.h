@@ -81,6 +81,7 @@ struct cli {
     bool interrupted;     /* SIGINT or SIGTERM was received. */
     int final_signal;     /* The program dies of this signal instead of exiting; 0 = none. */
     bool leaves_session;  /* cli_disconnect() does not close the session. */
+    bool holds_nothing;   /* cli_disconnect() closes the session, but awaits no response. */
     bool client_gone;
     char query_text[300]; /* Error message from the last query, or "". */
     uv_signal_t signals[2];

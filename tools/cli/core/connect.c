@@ -225,7 +225,8 @@ void cli_disconnect(struct cli *cli)
         forget_socket(cli);
         return;
     }
-    client_close(cli->client, cli->leaves_session ? 0 : CLOSE_GRACE_MS, on_client_gone, cli);
+    uint64_t close_ms = cli->holds_nothing ? 1 : CLOSE_GRACE_MS;
+    client_close(cli->client, cli->leaves_session ? 0 : close_ms, on_client_gone, cli);
     while (!cli->client_gone)
         (void)uv_run(&cli->loop, UV_RUN_ONCE);
     cli->client = NULL;

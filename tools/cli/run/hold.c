@@ -63,12 +63,14 @@ static void on_hold_response(void *arg, const struct client_result *result)
     struct run *r = h->run;
     bool done = result->status == 0 && result->result->code == LOCK_OK;
     h->deadline_boot_ns = done ? result->deadline_boot_ns : 0;
+    h->status = result->status;
+    h->code = result->status == 0 ? result->result->code : 0;
     r->timed_out |= result->status != 0;
     r->all_replied = --r->n_in_flight == 0;
 }
 
-/* Send `command` for each held lock and wait.  Return: true if all responses arrived in time. */
-static bool send_for_each(struct run *r, Hf__Command *command)
+/* Send `command` for each held lock. */
+static void submit_for_each(struct run *r, Hf__Command *command)
 {
     r->all_replied = r->timed_out = false;
     command->outcome = r->result;
@@ -79,11 +81,18 @@ static bool send_for_each(struct run *r, Hf__Command *command)
         command->n_paths = 1;
         command->token = r->grant.token[i];
         r->holds[i].run = r;
+        r->holds[i].status = -ECANCELED;
         r->holds[i].deadline_boot_ns = 0;
         if (client_command(r->cli->client, command, response_ms(r), on_hold_response, &r->holds[i],
                            NULL) == 0)
             r->n_in_flight++;
     }
+}
+
+/* Also wait for all commands in flight.  Return: true if their responses arrived in time. */
+static bool send_for_each(struct run *r, Hf__Command *command)
+{
+    submit_for_each(r, command);
     return (r->n_in_flight == 0 || cli_run(r->cli, &r->all_replied)) && !r->timed_out;
 }
 
@@ -260,19 +269,46 @@ static void on_verified(void *arg, const struct client_reply *reply)
     r->is_verified = --r->n_verifying == 0;
 }
 
-bool run_hold_was_taken(struct run *r)
+static void check_by_query(struct run *r)
 {
     struct client *client = r->cli->client;
-    uint64_t end_ns = run_hold_deadline_boot_ns(r);
     for (unsigned i = 0; i < r->grant.n; i++) {
         Hf__Query query = HF__QUERY__INIT;
         query.what = HF__QUERY__WHAT__TOKEN;
         query.token = r->grant.token[i];
         r->n_verifying += client_query(client, &query, RESPONSE_MS, false, on_verified, r) == 0;
     }
-    r->kept_boot_ns = deadline_grace_end(end_ns, end_ns, r->cli->grace_ms);
     if (r->n_verifying > 0)
         (void)cli_run(r->cli, &r->is_verified);
+}
+
+/* A release fails if the lock was taken, and its retry gets the same result while the session lasts.
+ * Closing the session would release too, but after a lost response no result would be left. */
+static void check_by_release(struct run *r)
+{
+    const struct run_hold *h = &r->holds[0];
+    Hf__Command command = HF__COMMAND__INIT;
+    command.op = LOCK_OP_RELEASE;
+    command.flags = LOCK_F_ANYWHERE; /* A directory above the lock may have been renamed. */
+    /* With this condition, a mount need not query which user holds the lock. */
+    command.flags |= LOCK_F_OWNER;
+    command.owner = pack_binary(bytes_str(r->owner));
+    r->is_releasing = true;
+    (void)send_for_each(r, &command);
+    r->is_cut_off = h->status == -ETIMEDOUT;
+    r->cli->holds_nothing = h->status == 0 && h->code == LOCK_OK;
+    r->was_taken |= h->status == 0 && h->code != LOCK_OK && now_boot_ns() < r->kept_boot_ns;
+}
+
+bool run_hold_was_taken(struct run *r)
+{
+    uint64_t end_ns = run_hold_deadline_boot_ns(r);
+    r->kept_boot_ns = deadline_grace_end(end_ns, end_ns, r->cli->grace_ms);
+    /* Each release records the job's result, which the loss of another lock would change. */
+    if (run_uses_leases(r) || r->grant.n > 1)
+        check_by_query(r);
+    else
+        check_by_release(r);
     return r->was_taken;
 }
 
@@ -307,6 +343,8 @@ static void on_close_timeout(uv_timer_t *timer)
 
 void run_release_and_close(struct run *r)
 {
+    if (r->cli->holds_nothing)
+        return;
     r->all_replied = r->timed_out = false;
     if (run_uses_leases(r) || !client_release_session(r->cli->client, &r->all_replied)) {
         run_release(r);
@@ -329,7 +367,7 @@ static void leave_note(struct run *r, int exit_code)
                    run_note(r));
     command.op = LOCK_OP_NOTE;
     command.note = pack_binary(bytes_str(note));
-    (void)send_for_each(r, &command); /* On failure the old note stays. */
+    r->cli->holds_nothing = send_for_each(r, &command); /* On failure the old note stays. */
 }
 
 void run_hold_end(struct run *r, int exit_code)
@@ -346,8 +384,8 @@ void run_hold_end(struct run *r, int exit_code)
     command.ttl_ms = left_ms > LOCK_TTL_MS_MIN ? left_ms : LOCK_TTL_MS_MIN;
     /* If this renewal fails, the leases keep their current TTL, and expire at most --ttl after the
      * end of the minimum hold time. */
-    if (send_for_each(r, &command))
-        leave_note(r, exit_code);
+    submit_for_each(r, &command);
+    leave_note(r, exit_code);
 }
 
 void run_hold_deinit(struct run *r)

@@ -130,7 +130,7 @@ static void on_event(void *arg, const Hf__Event *e)
         is_held |= e->token == r->grant.token[i];
     if (e->type != LOCK_EFFECT_ENDED || !is_held)
         return;
-    r->was_taken |= e->code == LOCK_BROKEN || e->code == LOCK_RELEASED;
+    r->was_taken |= e->code == LOCK_BROKEN || (e->code == LOCK_RELEASED && !r->is_releasing);
     if (r->grant.n > 1)
         buf_printf(&why, "token %llu ", (unsigned long long)e->token);
     if (e->code == LOCK_BROKEN) {
@@ -376,6 +376,7 @@ static int hold_and_run_it(struct run *r)
     code = run_it(r, &ran);
     if (r->child.is_unguarded) /* The command's `kill -9 $PPID` means this process. */
         (void)raise(SIGKILL);
+    r->result = LOCK_OUTCOME_EXITED + (uint32_t)code;
     /* The command may have run past the deadline while this process was stopped. */
     bool overslept = !r->lost && r->child.pid != 0 && !run_hold_is_live(r);
     if (overslept || (ran && !r->lost && run_hold_was_taken(r))) {
@@ -385,7 +386,8 @@ static int hold_and_run_it(struct run *r)
         free(names);
         r->lost = true;
     }
-    r->result = LOCK_OUTCOME_EXITED + (uint32_t)(r->lost ? EXIT_LOST : code);
+    if (r->lost)
+        r->result = LOCK_OUTCOME_EXITED + EXIT_LOST;
     client_set_outcome(r->cli->client, r->result, r->run_ms);
     if (r->lost) {
         r->cli->leaves_session = !r->child.over && r->child.state->is_keeping;

@@ -287,6 +287,8 @@ struct run_hold {
     struct run *run;
     struct client_lease *lease; /* NULL if the hold is session-bound or no longer tracked. */
     uint64_t deadline_boot_ns;  /* Deadline from the latest response; 0 if that request failed. */
+    int status;                 /* Of that response, as in client_result. */
+    uint32_t code;              /* Its result, if `status` is 0. */
     /* The request that switches the lease from --at-least to regular renewal is in flight. */
     bool renewing;
     /* The client library now renews the lease automatically, with the TTL given by --ttl. */
@@ -350,6 +352,7 @@ struct run {
     unsigned n_verifying;   /* Number of queries in flight. */
     bool is_verified;       /* All queries have completed. */
     bool is_cut_off;        /* A query has timed out. */
+    bool is_releasing;      /* The check is a release, whose own event is no loss. */
     bool was_taken;         /* Another client has broken or released a lock. */
     uint64_t kept_boot_ns;  /* The locks cannot expire before this time. */
     uint64_t least_boot_ns; /* End of the minimum hold time (--at-least). */
@@ -432,7 +435,7 @@ int run_renew_lease(struct run *r, unsigned i, client_result_cb cb, void *arg);
 bool run_hold_is_live(const struct run *r);
 
 /* After the command's exit, ask the cluster whether a lock that seems live has ended.  The event that
- * reports a break may be late or lost. */
+ * reports a break may be late or lost.  This may release the lock, so set r->result first. */
 bool run_hold_was_taken(struct run *r);
 
 /* Return the CLOCK_BOOTTIME by which the command must have stopped if the locks are lost now. */
