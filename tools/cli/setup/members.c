@@ -402,18 +402,31 @@ static bool wait_until_silent(struct cli *cli, uint64_t id)
     return false;
 }
 
-/* Return true if the node stays silent for SILENT_MS.  An election resets the leader's record
+static uint64_t newest_index(const struct members *all)
+{
+    uint64_t index = 0;
+    for (unsigned i = 0; i < all->n; i++)
+        index = all->list[i].match_index > index ? all->list[i].match_index : index;
+    return index;
+}
+
+/* Return true if the node stays silent for SILENT_MS, or cannot store the log.  An election resets the leader's record
  * of each node's last contact, which makes a dead node look recently seen.  A node therefore counts
- * as alive only if several consecutive polls show a recent contact. */
+ * as alive only if several consecutive polls show a recent contact, and it has stored the entries
+ * that the first poll found on any node. */
 static bool is_dead(struct cli *cli, uint64_t id)
 {
     struct members all;
+    uint64_t index = 0;
     for (unsigned n_heard = 0; n_heard < ALIVE_POLLS && cli_left_ms(cli) > RETRY_MS;) {
         if (members_get(cli, &all) == 0) {
-            uint64_t silent_ms = id == all.leader_id ? 0 : find(&all, id).silent_ms;
-            if (silent_ms > SILENT_MS)
+            struct member m = find(&all, id);
+            uint64_t silent_ms = id == all.leader_id ? 0 : m.silent_ms;
+            if (silent_ms > SILENT_MS || !health_is_good(m.health))
                 return true;
-            n_heard = silent_ms <= MOMENT_MS ? n_heard + 1 : 0;
+            index = index == 0 && has_progress(&all) ? newest_index(&all) : index;
+            bool is_current = m.role != HF__MEMBER__ROLE__VOTER || m.match_index >= index;
+            n_heard = silent_ms <= MOMENT_MS && is_current ? n_heard + 1 : 0;
         }
         cli_sleep(cli, HEARD_POLL_MS);
     }
