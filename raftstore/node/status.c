@@ -82,6 +82,8 @@ metrics_fill(struct node *n, struct arena *arena, const struct listener_stats *l
     metric(s, arena, "stays_standby", node_stays_standby(n));
     metric(s, arena, "cluster_id", n->cluster_id & JSON_INTEGER_MAX);
     metric(s, arena, "last_term", v.last_term);
+    if (v.is_contradicted)
+        metric(s, arena, "log_contradicted", 1);
     if (v.led_ns != 0)
         metric(s, arena, "leader_heard_ms", (clock_mono_ns(clock_system()) - v.led_ns) / NS_PER_MS);
     metric(s, arena, "stall_cpu_max_us", n->stall.cpu_max_ns / NS_PER_US);

@@ -621,6 +621,8 @@ struct replica_view replica_view(const struct replica *r)
         .led_ns = r->led_ns,
         .leader_commit_index = r->leader_commit > r->commit ? r->leader_commit : r->commit,
         .tables_differ = r->digest.dispute_since_ns != 0,
+        .is_contradicted =
+            r->health.contradicted_term != 0 && r->health.contradicted_term >= r->core.current_term,
         .dropped = r->n_dropped,
     };
 }

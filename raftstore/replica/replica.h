@@ -376,6 +376,8 @@ struct replica_view {
     /* The digest of this node's lock table differs from another node's, and the mismatch is
      * unresolved. */
     bool tables_differ;
+    /* The log of a current leader contradicts entries that this node knows to be committed. */
+    bool is_contradicted;
     uint64_t dropped; /* Peer messages dropped as invalid, unexpected or from non-members. */
 };
 /* Return true while the latest membership change is not committed. */

@@ -131,6 +131,7 @@ static enum guard_verdict guard_append(struct replica *r,
     }
     if (guard_contradicts(r, m) && replica_rule(r, RULE_COMMITTED)) {
         *ret_why = "entries that contradict committed ones";
+        r->health.contradicted_term = m->term;
         return GUARD_DROP;
     }
     guard_follow(r, from, m->term);

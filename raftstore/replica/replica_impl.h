@@ -323,6 +323,8 @@ struct replica_health {
     uint64_t refuses_ns; /* Since when this node has refused clients; 0 if it accepts them. */
     uint64_t checkup_ns; /* Follower: when `verdict` arrived. */
     Hf__Health verdict;
+    /* Follower: the last term whose leader has contradicted a committed entry; 0 = none. */
+    uint64_t contradicted_term;
     uint64_t sent_ns; /* Leader: time of the last Checkup. */
     /* A leader that gives way proposes nothing until `pause_end_ns`, so `successor` can catch up. */
     uint64_t successor, pause_end_ns, retry_ns;

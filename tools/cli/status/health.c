@@ -217,6 +217,13 @@ check_presence(const struct nodes_report *s, const struct node_report *node, jso
         add(list, "old", node,
             " runs %s, which is too old for the cluster's feature level %" PRIu32,
             node->status->version, top->status->level);
+    else if (health_metric(node->status, "log_contradicted") != 0)
+        add(list, "lost", NULL,
+            "the leader has lost committed log entries that node %" PRIu64
+            " still has, because another "
+            "node was started with older data; locks may have two holders, see DATA INTEGRITY in "
+            "holdfastd(8)",
+            node->id);
     else if (node->health == HF__HEALTH__STALLED_DISK) /* That can also silence the node. */
         add(list, health.id, node, " %s", health.text);
     else if (node->silent_ms > SILENT_MS)
