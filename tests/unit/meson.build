@@ -191,6 +191,7 @@ endforeach
 foreach name : [
   'fs_blocked_threads',
   'fs_byte_ranges',
+  'fs_dircache',
   'fs_events',
   'fs_fuse_stats',
   'fs_lock_report',

@@ -73,7 +73,7 @@ static void test_leader_that_refuses_clients_gives_way_only_to_a_better_node(voi
 
 /* Submit a command that the followers store after `followers_ms`, and the leader after `leader_ms`.
  * Return: true if the leader has asked a follower to take over by then. */
-static bool gives_way_during_write(unsigned followers_ms, unsigned leader_ms)
+static bool gives_way_during_write(unsigned followers_ms, unsigned leader_ms, bool followers_meet)
 {
     bool gives_way = false;
     rig_open(&rig, &three);
@@ -86,7 +86,9 @@ static bool gives_way_during_write(unsigned followers_ms, unsigned leader_ms)
         for (uint64_t id = 2; id <= 3; id++) {
             uint64_t index = ms < followers_ms ? v.last_index : replica_view(rig.r).last_index;
             rig_append_result(&rig, id, v.term, 0, index);
-            receive_checkup(id, (Hf__Checkup){.write_ms = followers_ms});
+            receive_checkup(id, (Hf__Checkup){.write_ms = followers_ms,
+                                              .reached = &(uint64_t){5 - id},
+                                              .n_reached = followers_meet});
         }
         rig_pass(&rig, 10);
         gives_way = rig_count(&rig, HF__PEER_FRAME__BODY_TIMEOUT_NOW) > 0;
@@ -98,8 +100,49 @@ static bool gives_way_during_write(unsigned followers_ms, unsigned leader_ms)
 static void test_slow_leader_gives_way_only_to_much_faster_followers(void **state)
 {
     (void)state;
-    assert_false(gives_way_during_write(2500, 3000));
-    assert_true(gives_way_during_write(100, 3000));
+    assert_false(gives_way_during_write(2500, 3000, true));
+    assert_true(gives_way_during_write(100, 3000, true));
+}
+
+static void test_stalled_leader_stays_if_its_followers_cannot_reach_each_other(void **state)
+{
+    (void)state;
+    assert_false(gives_way_during_write(100, 20000, false));
+}
+
+/* Win an election with a vote that takes `vote_ms`, and get a command 30 ms later.
+ * Return: the number of entries in the first message that has any. */
+static size_t size_of_first_batch(unsigned vote_ms)
+{
+    rig_open(&rig, &three);
+    while (replica_view(rig.r).state != RAFT_CANDIDATE)
+        rig_pass(&rig, 1);
+    Hf__RequestVoteResult vote = {
+        .term = replica_view(rig.r).term + 1, .vote_granted = true, .asked_ns = rig.now_ns};
+    rig_vote_result(&rig, 2, vote.term, true, /* pre_vote= */ true);
+    rig_pass(&rig, vote_ms);
+    rig_forget(&rig);
+    replica_receive(rig.r, rig.now_ns, 2,
+                    &(Hf__PeerFrame){.body_case = HF__PEER_FRAME__BODY_REQUEST_VOTE_RESULT,
+                                     .request_vote_result = &vote});
+    rig_pass(&rig, 30);
+    assert_int_equal(rig_submit(&rig, 1), REPLICA_OK);
+    rig_pass(&rig, 40);
+    assert_false(replica_is_gathering(rig.r));
+    size_t n = 0;
+    for (const struct rig_sent *s = rig.sent; n == 0 && s < rig.sent + rig.n_sent; s++) {
+        if (s->frame->body_case == HF__PEER_FRAME__BODY_APPEND_ENTRIES)
+            n = s->frame->append_entries->n_entries;
+    }
+    rig_close(&rig);
+    return n;
+}
+
+static void test_only_a_slowly_elected_leader_waits_for_its_clients(void **state)
+{
+    (void)state;
+    assert_int_equal(size_of_first_batch(10), 1);
+    assert_in_range(size_of_first_batch(300), 2, 3);
 }
 
 /* Both followers respond, but have stored only the entries up to `index`. */
@@ -246,6 +289,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_entry_is_sent_again_only_after_a_rejection),
         cmocka_unit_test(test_leader_that_refuses_clients_gives_way_only_to_a_better_node),
+        cmocka_unit_test(test_stalled_leader_stays_if_its_followers_cannot_reach_each_other),
+        cmocka_unit_test(test_only_a_slowly_elected_leader_waits_for_its_clients),
         cmocka_unit_test(test_slow_leader_gives_way_only_to_much_faster_followers),
         cmocka_unit_test(test_transfer_under_load_waits_for_slow_disks),
         cmocka_unit_test(test_announced_time_counts_only_after_entries_of_its_term),

@@ -40,6 +40,20 @@ def test_status_is_79_if_and_only_if_the_lock_was_broken_during_a_partition():
         check_all(check, itertools.product(("", "--shared", "--at-least 1h", "--at-least 100ms"), (False, True)))
 
 
+def test_lost_response_to_the_release_is_no_loss():
+    with racing() as race:
+        _, host = race.hosts()
+        run, pid = start(race, host.lock_name("job"), "--ttl", "10m")
+        race.gate.reconnect()
+        race.gate.close()
+        end_command(run, pid)
+        wait_for(lambda: race.gate.withheld)
+        race.gate.partition()
+        host.flock("job")
+        race.gate.reconnect()
+        assert run.wait(60) == 0, run.stderr.read()
+
+
 def test_expiry_after_the_exit_of_the_command_is_no_loss():
     with racing() as race:
         _, host = race.hosts()

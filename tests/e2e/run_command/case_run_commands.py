@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""holdfast run opens its session with the acquire and releases by closing the session."""
+"""holdfast run opens its session with the acquire, and leaves no session behind."""
 # seconds: 5
 # sanitized: no
 import os
@@ -44,18 +44,20 @@ class QuietBench(Bench):
         """Return the number of log entries of one run, or None if an election added its own."""
         before = self.cluster.wait_leader().status(SECONDS)
         self.code(0, *words, "--", "true", **options)
+        wait_for("the close of the session", SECONDS, lambda: self.counts()[2] <= before["sessions"])
         after = self.cluster.wait_leader().status(SECONDS)
         return after["applied_index"] - before["applied_index"] if before["term"] == after["term"] else None
 
 
-def uncontended_run_costs_two_log_entries(bench):
-    """Each form of an uncontended run costs two log entries."""
+def uncontended_run_acquires_with_the_open(bench):
+    """The entries open and close the session.  A run with one lock releases it in a third."""
     path = bench.mount.path
     for words, user in (((path("a"),), {}), ((path("a"),), NOBODY), ((path("a"), path("b")), NOBODY),
                         (("--any", path("a"), path("b")), {}), ((*bench.by_name, "jobs/a"), {})):
         # Other entries, such as ticks, can only add to the count.
         counts = (bench.entries(*words, **user) for _ in range(5))
-        check(any(n == 2 for n in counts), f"run {words} as {user} never took two log entries")
+        wanted = 2 if words == (path("a"), path("b")) else 3
+        check(wanted in counts, f"run {words} as {user} never took {wanted} log entries")
         equal(bench.counts()[:2], (0, 0), "holds and waiters after the run")
 
 
@@ -101,7 +103,7 @@ def main(t):
     t.need_root()
     t.need_fuse()
     bench = QuietBench(t)
-    for part in (uncontended_run_costs_two_log_entries, finished_run_emits_a_release_event,
+    for part in (uncontended_run_acquires_with_the_open, finished_run_emits_a_release_event,
                  retry_finds_the_first_session):
         part(bench)
 

@@ -7,7 +7,7 @@ import socket
 
 from cluster import equal, run_case
 from run_command.case_run_commands import (
-    NOBODY, QuietBench, finished_run_emits_a_release_event, uncontended_run_costs_two_log_entries)
+    NOBODY, QuietBench, finished_run_emits_a_release_event, uncontended_run_acquires_with_the_open)
 from wire import Client, decode, field, one
 
 
@@ -57,7 +57,7 @@ def main(t):
     t.need_root()
     t.need_fuse()
     bench = QuietBench(t, tls=True)
-    for part in (uncontended_run_costs_two_log_entries, finished_run_emits_a_release_event,
+    for part in (uncontended_run_acquires_with_the_open, finished_run_emits_a_release_event,
                  acquire_checks_directory_permissions,
                  retried_open_gets_the_first_session):
         part(bench)
