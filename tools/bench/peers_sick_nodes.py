@@ -4,10 +4,12 @@ docs/internals/benchmarking.md describes the method.
 """
 import base64
 import contextlib
+import functools
 import http.client
 import itertools
 import json
 import os
+import random
 import shutil
 import statistics
 import subprocess
@@ -29,6 +31,7 @@ from gateway import Gateway  # type: ignore[import]
 BEGIN = "<!-- tools/bench/peers --sick-nodes writes from here -->"
 WINDOW_S = 20
 PROBE_S = 0.05
+SIGNAL_S = 0.02  # A leader still accepts requests until it has handled its SIGTERM.
 VALUE_BYTES, N_VALUES = 16000, 300
 
 
@@ -48,7 +51,8 @@ class Host:
         lib.wait_for("a network namespace", 30, lambda: Path(f"/proc/{pid}/comm").read_text() == "sleep\n")
         self.enter = f"nsenter --net=/proc/{pid}/ns/net"
         shell(f"ip link add {self.link} up master lan type veth peer name eth0 netns {pid}; {self.enter} sh -ec "
-              f"'ip link set lo up; ip link set eth0 up; ip address add {self.address}/24 dev eth0'")
+              f"'ip link set lo up; ip link set eth0 up; ip address add {self.address}/24 dev eth0; "
+              "ip route replace 10.98.0.0/24 dev eth0 congctl cubic'")  # The default of most distributions.
 
     def argv(self, argv: list[str]) -> list[str]:
         return [*self.enter.split(), self.program, "--syncs", str(self.delay), *argv]
@@ -151,18 +155,26 @@ Service = Holdfast | Etcd
 CatchUp = tuple[float, float] | None  # Seconds and megabytes.
 
 
-def restart_on_slow_disks(s: Service, leader: int) -> None:
+class Fault(NamedTuple):
+    failed_at: float | None = None  # When the leader was stopped.
+    catch_up: CatchUp = None
+
+
+def restart_on_slow_disks(s: Service, leader: int) -> Fault:
     for host in s.hosts:
         host.set_sync_ms(300)
-    time.sleep(2)
+    time.sleep(random.uniform(2, 2.3))
+    failed_at = time.monotonic()
     s.processes[leader].end()
     s.start(leader)
+    return Fault(failed_at)
 
 
-def failover_with_a_slow_follower(s: Service, leader: int) -> None:
+def failover_with_a_slow_follower(s: Service, leader: int) -> Fault:
     s.hosts[(leader + 1) % 3].set_sync_ms(600)
-    time.sleep(2)
+    time.sleep(random.uniform(2, 2.6))
     s.processes[leader].kill()
+    return Fault(time.monotonic())
 
 
 def hung_leader(s: Service, leader: int) -> None:
@@ -182,7 +194,7 @@ def reverted_follower(s: Service, leader: int) -> None:
     s.start(i).expected = True  # etcd exits.
 
 
-def catch_up(s: Service, leader: int) -> CatchUp:
+def catch_up(s: Service, leader: int) -> Fault:
     i = (leader + 1) % 3
     s.processes[i].kill()
     for _ in range(N_VALUES):
@@ -191,22 +203,23 @@ def catch_up(s: Service, leader: int) -> CatchUp:
     began, before_mb = time.monotonic(), s.hosts[i].received_mb()
     s.start(i)
     lib.wait_for("the follower to catch up", 120, lambda: 0 < s.applied(leader) <= s.applied(i) + 4, 0.2)
-    return time.monotonic() - began, s.hosts[i].received_mb() - before_mb
+    return Fault(catch_up=(time.monotonic() - began, s.hosts[i].received_mb() - before_mb))
 
 
-def packet_loss(s: Service, _leader: int) -> None:
+def packet_loss(percent: int, s: Service, _leader: int) -> None:
     for host in s.hosts:
         shell(f"{host.enter} nft 'add table ip t; add chain ip t c {{ type filter hook input priority 0; }}; "
-              "add rule ip t c iif eth0 ip saddr 10.98.0.1-10.98.0.3 numgen random mod 100 < 20 drop'")
+              f"add rule ip t c iif eth0 ip saddr 10.98.0.1-10.98.0.3 numgen random mod 100 < {percent} drop'")
 
 
-FAULTS: dict[str, Callable[[Service, int], CatchUp]] = {
+FAULTS: dict[str, Callable[[Service, int], Fault | None]] = {
     "syncs take 300 ms, and the leader restarts": restart_on_slow_disks,
     "a follower's syncs take 600 ms, and the leader dies": failover_with_a_slow_follower,
     "the leader's disk hangs": hung_leader,
     "a follower returns with an older disk": reverted_follower,
     "4.8 MB to catch up at 10 Mbit/s": catch_up,
-    "20 % packet loss between all nodes": packet_loss,
+    "5 % packet loss between all nodes": functools.partial(packet_loss, 5),
+    "20 % packet loss between all nodes": functools.partial(packet_loss, 20),
 }
 
 
@@ -218,22 +231,26 @@ class Result(NamedTuple):
 
 def observe(s: Service, fault: str) -> Result:
     def attempt(number: int) -> None:
+        sent = time.monotonic()
         if s.acquire(number):
-            grants.append(time.monotonic())
+            grants.append((sent, time.monotonic()))
 
     def probe() -> None:
         for number in itertools.takewhile(lambda _: not over.wait(PROBE_S), range(10000)):
             threading.Thread(target=attempt, args=(number,), daemon=True).start()
 
     lib.wait_for("the holder", 60, lambda: has_lock(s.holder))
-    leader, over, grants = s.leader(), threading.Event(), [time.monotonic()]
+    grants: list[tuple[float, float]] = []
+    leader, over, began = s.leader(), threading.Event(), time.monotonic()
     threading.Thread(target=probe, daemon=True).start()
     try:
-        caught_up = FAULTS[fault](s, leader)
-        time.sleep(max(0, grants[0] + WINDOW_S - time.monotonic()))
+        failed_at, caught_up = FAULTS[fault](s, leader) or Fault()
+        time.sleep(max(0, began + WINDOW_S - time.monotonic()))
     finally:
         over.set()
-    times = sorted([*grants, time.monotonic()])
+    # A late response to an earlier request would split the gap of a failover.
+    since = failed_at or began
+    times = sorted([since, *(granted for sent, granted in grants if sent > since + SIGNAL_S), time.monotonic()])
     return Result(max(b - a for a, b in itertools.pairwise(times)), s.has_lost_lock(), caught_up)
 
 
@@ -254,7 +271,7 @@ def measure(service: type[Service], fault: str, build: str, problems: list[str])
 def cells(results: list[Result]) -> str:
     if not results:
         return "failed | failed"
-    text = f"{statistics.median(r.gap_s for r in results):.1f} s"
+    text = f"{statistics.median(r.gap_s for r in results):.2f} s"
     if caught_up := [r.catch_up for r in results if r.catch_up]:
         text += " (done in {:.0f} s with {:.1f} MB)".format(*map(statistics.median, zip(*caught_up)))
     return f"{text} | {sum(r.has_lost_lock for r in results)} of {len(results)}"

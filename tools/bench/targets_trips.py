@@ -17,9 +17,9 @@ DELAY_MS = 30
 NETWORKS = [slow_network.Delays(0, 0), slow_network.Delays(DELAY_MS, 0), slow_network.Delays(0, DELAY_MS)]
 SAMPLES = 3
 
-# The election timeout and dircache= grow with the delay.  A long session TTL keeps keepalives out of the samples.
+# The election timeout grows with the delay.  A long session TTL keeps keepalives out of the samples.
 NODE_OPTIONS = ["--election-timeout-ms", "1500"]
-MOUNT_OPTIONS = "session_ttl=600s,dircache=300ms"
+MOUNT_OPTIONS = "session_ttl=600s"
 
 
 class Command(NamedTuple):
