@@ -4,7 +4,7 @@
  *     client --Unix socket, plaintext--> mount --TCP, with the mount's TLS settings--> node
  *
  * A client connects as it would to a node. Its hello contains the mount's key and, optionally, the
- * address of a node. The proxy opens a separate node connection for each client and forwards frames
+ * address of a node. The proxy gives each client its own node connection (see spare.c), and forwards frames
  * in both directions. It never responds from a cache and never resends, so the client's deadlines,
  * which count from the time of sending, remain valid.
  *
