@@ -578,6 +578,8 @@ static void start_client(struct daemon *d)
     struct client_config config = {
         .loop = &d->loop,
         .addresses = d->cluster,
+        .read_known = known_members_read,
+        .tls_dir = d->options->tls,
         .agent = version_agent("mount.holdfast", agent),
         .host = d->host,
         .tls = d->tls,

@@ -27,6 +27,7 @@
 #include "raftstore/base/protocol.h"
 #include "raftstore/base/trace.h"
 #include "raftstore/client/class.h"
+#include "raftstore/client/known_members.h"
 #include "raftstore/telemetry/span.h"
 #include "raftstore/tls/tls.h"
 
@@ -66,9 +67,12 @@ struct client_config {
     const struct clock *clock; /* NULL = clock_system(). */
     uint64_t seed;             /* Seed for jitter; 0 = random. */
     const char *addresses;     /* Comma list: "host:port", "[v6]:port", "unix:/path". */
-    const char *agent;         /* Program and version, for the node's log. */
-    const char *host;          /* Host name for the session; NULL = gethostname(). */
-    uint64_t session_ttl_ms;   /* 0 = no session: only queries and admin requests. */
+    /* known_members_read(), or NULL, and its argument, which must outlive the client. */
+    struct known_members (*read_known)(const char *tls_dir);
+    const char *tls_dir;
+    const char *agent;       /* Program and version, for the node's log. */
+    const char *host;        /* Host name for the session; NULL = gethostname(). */
+    uint64_t session_ttl_ms; /* 0 = no session: only queries and admin requests. */
     /* The user and process whose quota the session counts toward.  Both are 0 for a client that may
      * use the reserve of sessions: a mount, a gateway or an administrative command. */
     uint32_t uid, pid;

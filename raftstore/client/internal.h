@@ -47,12 +47,13 @@
 struct client_peer {
     struct client *client;
     struct address address;
-    char text[300];           /* `address` as text. */
-    bool seed;                /* The address comes from the configuration and is never removed. */
-    bool listed;              /* The node is in the latest member list that the client received. */
-    bool claims_leader;       /* The node last reported itself as leader. */
-    uint64_t leader_id;       /* The leader that the node last reported; 0 = unknown. */
-    uint64_t node_id;         /* From its hello or a member list; 0 = not known yet. */
+    char text[300];     /* `address` as text. */
+    bool seed;          /* The address comes from the configuration and is never removed. */
+    bool is_recalled;   /* Only known_members.h has the address, and no leader was found yet. */
+    bool listed;        /* The node is in the latest member list that the client received. */
+    bool claims_leader; /* The node last reported itself as leader. */
+    uint64_t leader_id; /* The leader that the node last reported; 0 = unknown. */
+    uint64_t node_id;   /* From its hello or a member list; 0 = not known yet. */
     struct client_conn *conn; /* NULL = none. */
     uint64_t serial;          /* Serial number of the current connection. */
     struct breaker breaker;   /* Limits connection attempts. */
@@ -83,6 +84,7 @@ struct client_peer {
 };
 
 struct route {
+    uint64_t cluster_id; /* Of the last node that was accepted; 0 = unknown. */
     struct client_peer *peers[PEERS_MAX];
     unsigned n_peers;
     struct client_peer forwarded; /* The leader, reached through another node (forward.c). */

@@ -43,6 +43,7 @@
 /* Interval between connection attempts while all circuit breakers are open. */
 #define BEST_TRY_MS   100
 #define HANDSHAKE_MS  5000 /* How long a node waits for a client's hello. */
+#define RECALL_MS     500  /* The configured nodes get this long, before recalled ones are tried. */
 #define PREFETCH_MS   60000
 #define OPENING_MS    2000 /* Maximum pause of a proxy client's leader search for one handshake. */
 #define RELAY_WAIT_MS 10000u /* Minimum time to wait for a mount's proxy socket to reappear. */
@@ -159,7 +160,7 @@ static void learn_members(struct client *c, Hf__Member *const *members, size_t n
     }
     for (unsigned i = r->n_peers; i-- > 0;) {
         struct client_peer *p = r->peers[i];
-        if (!p->seed && !p->listed && p->conn == NULL)
+        if (!p->seed && !p->listed && !p->is_recalled && p->conn == NULL)
             peer_remove(c, i);
     }
 }
@@ -295,6 +296,8 @@ static void promote(struct client *c, struct client_peer *p)
     r->seek_mono_ns = 0;
     r->idle = false;
     p->was_primary = true;
+    for (unsigned i = 0; i < r->n_peers; i++)
+        r->peers[i]->is_recalled = false;
     if (!c->config.pinned)
         drop_others(c);
     /* Move queries to the leader, because another node may be cut off from it. */
@@ -371,6 +374,38 @@ static bool is_of_old_era(struct client *c, uint64_t era)
     return era != 0 && era < c->route.era;
 }
 
+/* Return true if another cluster responds at the address of a former or recalled member.  A removed node
+ * has the CA key, so its certificate proves nothing.  The record is read again, because a renewal may have
+ * confirmed a restore since. */
+static bool is_of_other_cluster(struct client_peer *p, const Hf__NodeHello *hello)
+{
+    struct client *c = p->client;
+    if (c->config.read_known == NULL || hello->cluster_id == 0 ||
+        hello->cluster_id == c->route.cluster_id)
+        return false;
+    struct known_members k = c->config.read_known(c->config.tls_dir);
+    bool has_taken_over = hello->era > k.era + 1;
+    bool is_other = k.cluster_id != 0 && k.cluster_id != hello->cluster_id && !has_taken_over &&
+                    (p->is_recalled || address_list_has(k.former, p->text));
+    known_members_deinit(&k);
+    if (!is_other)
+        c->route.cluster_id = hello->cluster_id;
+    return is_other;
+}
+
+/* Return why the client must not use a node, or NULL. */
+static const char *check_cluster(struct client_peer *p, const Hf__NodeHello *hello)
+{
+    if (is_of_other_cluster(p, hello))
+        return "this node belongs to another cluster than the one that this host has joined; if "
+               "that was "
+               "restored here, run 'holdfast --cluster ADDRESS cert renew'";
+    if (is_of_old_era(p->client, hello->era))
+        return "another cluster has taken over from this node's cluster; use the new cluster's "
+               "addresses, or restart this client if that cluster is gone for good";
+    return NULL;
+}
+
 static void peer_on_lost(void *arg, int error, const char *text);
 
 static void on_response(struct client_peer *p)
@@ -392,14 +427,12 @@ static void peer_on_hello(void *arg, const Hf__NodeHello *hello)
 {
     struct client_peer *p = arg;
     struct client *c = p->client;
-    if (is_of_old_era(c, hello->era)) {
+    const char *refusal = check_cluster(p, hello);
+    if (refusal != NULL) {
         struct client_conn *k = p->conn;
         p->conn = NULL;
         client_conn_close(k);
-        peer_on_lost(
-            p, UV_EPROTONOSUPPORT,
-            "another cluster has taken over from this node's cluster; use the new cluster's "
-            "addresses, or restart this client if that cluster is gone for good");
+        peer_on_lost(p, UV_EPROTONOSUPPORT, refusal);
         return;
     }
     if (!p->direct)
@@ -664,6 +697,8 @@ static void watch_primary(struct client *c, uint64_t now)
 /* During a leader search, connect to one node or ping it to learn the leader. */
 static void seek_peer(struct client_peer *p, uint64_t now)
 {
+    if (p->is_recalled && now - p->client->route.seek_mono_ns < RECALL_MS * NS_PER_MS)
+        return;
     if (p->conn == NULL) {
         if (!warm_spares_reconnect(p, now) &&
             breaker_allows(&p->breaker, now, SEEK_PAUSE_MS * NS_PER_MS))
@@ -769,6 +804,21 @@ void route_expect(struct client *c)
 
 /* ---- Lifecycle and accessors ---- */
 
+static void recall_members(struct client *c)
+{
+    struct known_members k = c->config.read_known(c->config.tls_dir);
+    bool applies = false;
+    for (unsigned i = 0; i < c->route.n_peers; i++)
+        applies |= known_members_include(&k, c->route.peers[i]->text);
+    for (char *rest = k.current; applies && rest != NULL;) {
+        const char *text = strsep(&rest, ",");
+        struct client_peer *p = peer_by_text(c, text) == NULL ? peer_add(c, text, false) : NULL;
+        if (p != NULL)
+            p->is_recalled = true;
+    }
+    known_members_deinit(&k);
+}
+
 int route_init(struct client *c, const char *addresses)
 {
     char *list = xstrdup(addresses), *rest = list, *word;
@@ -793,6 +843,8 @@ int route_init(struct client *c, const char *addresses)
     free(list);
     if (rc < 0)
         route_deinit(c);
+    else if (c->config.read_known != NULL)
+        recall_members(c);
     return rc;
 }
 

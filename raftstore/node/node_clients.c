@@ -35,6 +35,7 @@ static void clients_members(void *arg, struct arena *arena, Hf__NodeHello *hello
     query_members(n, arena, &reply);
     hello->members = reply.members;
     hello->n_members = reply.n_members;
+    hello->cluster_id = n->cluster_id;
     hello->era = reply.n_members > 0 ? node_era(n) + 1 : 0;
     hello->next_session_number = lock_next_session_number(replica_table(n->replica));
 }

@@ -5,12 +5,18 @@
 
 #include <stdlib.h>
 
-void doctor_add_start(
-    struct doctor *d, const char *word, char *subject, const char *file, const char *source)
+void doctor_add_start(struct doctor *d,
+                      const char *word,
+                      char *subject,
+                      const char *file,
+                      const char *source,
+                      const char *tls)
 {
+    char *tried = known_members_extend(tls, source);
     (void)json_array_append_new(d->starts,
-                                json_pack("{s:s, s:s, s:s?, s:s}", "finding", word, "subject",
-                                          subject, "file", file, "source", source));
+                                json_pack("{s:s, s:s, s:s?, s:s, s:s}", "finding", word, "subject",
+                                          subject, "file", file, "source", source, "tried", tried));
+    free(tried);
     free(subject);
 }
 
@@ -50,7 +56,8 @@ static bool is_for_this_cluster(const struct doctor *d, const json_t *start)
 static char *find_problem(struct doctor *d, const struct nodes_report *s, const json_t *start)
 {
     const char *subject = cert_string(start, "subject"), *source = cert_string(start, "source");
-    char *list = xstrdup(source), *rest = list, *address, *stale = NULL, *text = NULL;
+    char *list = xstrdup(cert_string(start, "tried")), *rest = list, *address, *stale = NULL,
+         *text = NULL;
     bool is_saved = cert_string(start, "file")[0] != '\0';
     unsigned n = 0;
     while ((address = strsep(&rest, ",")) != NULL) {

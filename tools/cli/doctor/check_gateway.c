@@ -32,10 +32,11 @@ void doctor_gateway(struct doctor *d, struct doctor_route *route)
         check_listening(d, listen);
     }
     if (cluster != NULL)
-        doctor_add_start(d, "gateway-nodes", xstrdup("The gateway"), HOST_GATEWAY_CONF, cluster);
+        doctor_add_start(d, "gateway-nodes", xstrdup("The gateway"), HOST_GATEWAY_CONF, cluster,
+                         tls);
     bool tls_works = tls != NULL && doctor_certificate(d, tls, "gateway");
     if (cluster != NULL && route->mount == NULL && route->source == NULL)
-        *route = (struct doctor_route){.source = xstrdup(cluster),
+        *route = (struct doctor_route){.source = known_members_extend(tls, cluster),
                                        .tls = tls != NULL ? xstrdup(tls) : NULL,
                                        .tls_works = tls_works};
     config_file_deinit(&config);

@@ -384,7 +384,7 @@ update_route(struct doctor_route *route, const struct doctor_mount *m, bool work
     doctor_route_deinit(route);
     *route = (struct doctor_route){
         .mount = works ? xstrdup(m->dir) : NULL,
-        .source = has_nodes ? xstrdup(source) : NULL,
+        .source = has_nodes ? known_members_extend(m->tls, source) : NULL,
         .tls = m->tls != NULL ? xstrdup(m->tls) : NULL,
         .tls_works = tls_works,
     };
@@ -408,7 +408,7 @@ void doctor_mounts(struct doctor *d, const struct doctor_node *node, struct doct
         if (m->next_source != NULL && strchr(m->next_source, ':') != NULL) {
             char *file = file_of(m);
             doctor_add_start(d, "mount-nodes", xasprintf("The mount %s", m->dir), file,
-                             m->next_source);
+                             m->next_source, m->tls);
             free(file);
         }
         free(m->dir);

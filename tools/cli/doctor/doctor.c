@@ -206,7 +206,7 @@ int cli_doctor(struct cli *cli, const struct cli_options *options, int n, char *
     doctor_mounts(&d, &node, &route);
     doctor_gateway(&d, &route);
     if (cli->cluster != NULL)
-        doctor_add_start(&d, "cluster-nodes", xstrdup("This command"), NULL, cli->cluster);
+        doctor_add_start(&d, "cluster-nodes", xstrdup("This command"), NULL, cli->cluster, NULL);
     choose_route(cli, &node, &route);
     d.has_default_route = route.mount != NULL && strcmp(route.mount, HOST_MOUNT_POINT) == 0;
     cli->by_mount = true;

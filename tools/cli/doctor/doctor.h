@@ -123,9 +123,14 @@ void doctor_route_deinit(struct doctor_route *route);
 /* Record the node addresses `source`, with which a client starts.  Takes ownership of `subject`.
  *
  * @word, @subject: the type and the first words of a finding about the addresses.
- * @file: the configuration file; NULL = the command line or the environment. */
-void doctor_add_start(
-    struct doctor *d, const char *word, char *subject, const char *file, const char *source);
+ * @file: the configuration file; NULL = the command line or the environment.
+ * @tls: the certificate directory of a mount or gateway, whose known members count too; or NULL. */
+void doctor_add_start(struct doctor *d,
+                      const char *word,
+                      char *subject,
+                      const char *file,
+                      const char *source,
+                      const char *tls);
 
 /* Compare the recorded addresses with the cluster's members. */
 void doctor_next_start(struct doctor *d, const struct nodes_report *s);

@@ -230,6 +230,8 @@ static int open_client(struct streams *ss)
     struct client_config config = {
         .loop = ss->gw->loop,
         .addresses = ss->gw->options->cluster,
+        .read_known = known_members_read,
+        .tls_dir = ss->gw->options->cluster_tls,
         .tls = ss->gw->tls,
         .agent = version_agent("holdfast-gateway", agent),
         .on_event = on_event,

@@ -168,6 +168,8 @@ static int open_client(struct history_queue *q)
     struct client_config config = {
         .loop = gw->loop,
         .addresses = (const char *)addresses.data,
+        .read_known = known_members_read,
+        .tls_dir = gw->options->cluster_tls,
         .agent = version_agent("holdfast-gateway", agent),
         .tls = gw->tls,
         .spans = gw->spans,

@@ -236,6 +236,8 @@ int gateway_start(struct gateway *gw, char **ret_message)
     struct client_config config = {
         .loop = gw->loop,
         .addresses = gw->options->cluster,
+        .read_known = known_members_read,
+        .tls_dir = gw->options->cluster_tls,
         .agent = version_agent("holdfast-gateway", agent),
         .session_ttl_ms = SESSION_TTL_MS,
         .on_event = wait_on_event,

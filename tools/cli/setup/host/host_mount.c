@@ -84,7 +84,7 @@ char *host_mount_denial(const char *source, const char *tls)
     char uri[IDENTITY_URI_BYTES_MAX + 1], *text = NULL, *message = NULL;
     if (uv_loop_init(&cli.loop) < 0)
         return NULL;
-    cli.cluster = xstrdup(source);
+    cli.cluster = known_members_extend(tls, source);
     query.what = HF__QUERY__WHAT__SHOW; /* Of the root directory: a mount's first request. */
     query.brief = true;
     if (tls_context_load(tls, &cli.tls, &message) == 0 && cli_connect(&cli, false) == EXIT_DONE &&
