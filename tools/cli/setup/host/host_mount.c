@@ -9,6 +9,7 @@
 
 #include <errno.h>
 #include <mntent.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mount.h>
@@ -129,6 +130,19 @@ static int start_mount(void)
     return code;
 }
 
+/* Make a mount that outlived a purge, or that was started manually, return after a reboot. */
+static int adopt_running_mount(bool may_have_new_key)
+{
+    pid_t pid = may_have_new_key ? service_pid(SERVICE_MOUNT) : 0;
+    if (pid != 0)
+        (void)kill(pid, SIGHUP);
+    if (!host_has_systemd() || is_in_fstab() ||
+        service_control(SERVICE_MOUNT, "is-enabled", NULL) ||
+        service_control(SERVICE_MOUNT, "enable", NULL))
+        return EXIT_DONE;
+    return cli_fail(EXIT_OS, "cannot enable holdfast-mount@locks: fix the error above and retry");
+}
+
 int host_mount(const char *source)
 {
     int code = local_mount_retire();
@@ -143,7 +157,9 @@ int host_mount(const char *source)
     }
     if (code == EXIT_DONE)
         code = host_make_dir(HOST_MOUNT_POINT, 0755);
-    return code != EXIT_DONE || host_is_mounted() ? code : start_mount();
+    if (code != EXIT_DONE)
+        return code;
+    return host_is_mounted() ? adopt_running_mount(source != NULL) : start_mount();
 }
 
 bool host_is_mounted(void)
