@@ -85,6 +85,8 @@ int host_print_result(int code);
 /* ---- host_identity.c: `dir` is HOST_MOUNT_TLS or HOST_GATEWAY_TLS ---------------------------- */
 
 #define HOST_MACHINE_FILE "machine" /* Two lines: the host name and the machine ID at the join. */
+/* The hardware addresses of the host's network interfaces at the join, one on each line. */
+#define HOST_INTERFACES_FILE "interfaces"
 
 int host_identity_record(const char *dir);
 

@@ -3,6 +3,10 @@
 #include "tools/cli/setup/host/gateway.h"
 
 #include <errno.h>
+#include <ifaddrs.h>
+#include <net/if_arp.h>
+#include <netinet/in.h>
+#include <netpacket/packet.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -16,10 +20,59 @@ static char *describe_machine(void)
     return text;
 }
 
+/* The interfaces of containers come and go, but have no address on the host. */
+static bool has_ip_address(const struct ifaddrs *all, const char *name)
+{
+    for (const struct ifaddrs *i = all; i != NULL; i = i->ifa_next) {
+        const struct sockaddr_in6 *a = (const void *)i->ifa_addr;
+        if (a != NULL && strcmp(i->ifa_name, name) == 0 &&
+            (a->sin6_family == AF_INET ||
+             (a->sin6_family == AF_INET6 && !IN6_IS_ADDR_LINKLOCAL(&a->sin6_addr))))
+            return true;
+    }
+    return false;
+}
+
+static char *describe_interfaces(void)
+{
+    struct buf text = BUF_INIT;
+    struct ifaddrs *all = NULL;
+    (void)getifaddrs(&all); /* Without any interface, a renamed host counts as a clone. */
+    for (const struct ifaddrs *i = all; i != NULL; i = i->ifa_next) {
+        const struct sockaddr_ll *a = (const void *)i->ifa_addr;
+        if (a == NULL || a->sll_family != AF_PACKET || a->sll_hatype != ARPHRD_ETHER ||
+            !has_ip_address(all, i->ifa_name))
+            continue;
+        for (unsigned k = 0; k < 6; k++)
+            buf_printf(&text, "%02x%c", a->sll_addr[k], k < 5 ? ':' : '\n');
+    }
+    freeifaddrs(all);
+    buf_add(&text, "", 1);
+    return (char *)text.data;
+}
+
+/* Return true if only the host name has changed.  A clone often keeps the machine ID of its image, but it
+ * cannot keep all hardware addresses.  @recorded, @actual: from describe_machine(). */
+static bool is_renamed(const char *dir, const char *recorded, const char *actual)
+{
+    const char *id = strchr(recorded, '\n');
+    char *before = cert_read(dir, HOST_INTERFACES_FILE), *now = describe_interfaces();
+    bool is_same = id != NULL && strcmp(id, "\n\n") != 0 && strcmp(id, strchr(actual, '\n')) == 0 &&
+                   before != NULL && before[0] != '\0';
+    for (char *rest = before; is_same && rest != NULL;)
+        is_same = strstr(now, strsep(&rest, "\n")) != NULL;
+    free(now);
+    free(before);
+    return is_same;
+}
+
 int host_identity_record(const char *dir)
 {
-    char *text = describe_machine();
+    char *text = describe_machine(), *interfaces = describe_interfaces();
     int code = cert_write(dir, HOST_MACHINE_FILE, text, 0644);
+    if (code == EXIT_DONE && interfaces[0] != '\0')
+        code = cert_write(dir, HOST_INTERFACES_FILE, interfaces, 0644);
+    free(interfaces);
     free(text);
     return code;
 }
@@ -65,8 +118,9 @@ bool host_identity_is_copy(const char *dir)
     /* Before 0.6.0, a join recorded no machine, but always used the host name. */
     if (recorded == NULL)
         actual[strcspn(actual, "\n")] = '\0';
-    bool differs = recorded != NULL ? strcmp(recorded, actual) != 0
-                                    : renewal != NULL && strcmp(identity.name, actual) != 0;
+    bool differs = recorded != NULL
+                       ? strcmp(recorded, actual) != 0 && !is_renamed(dir, recorded, actual)
+                       : renewal != NULL && strcmp(identity.name, actual) != 0;
     free(renewal);
     free(actual);
     free(recorded);
@@ -76,9 +130,9 @@ bool host_identity_is_copy(const char *dir)
 int host_identity_remove(const char *dir)
 {
     /* The key goes first: a join would adopt a key that has no certificate. */
-    static const char *const names[] = {"tls.key",        "ca.crt",  "ca.crl",
-                                        JOIN_STATE_FILE,  "tls.crt", CERT_STATE_FILE,
-                                        HOST_MACHINE_FILE};
+    static const char *const names[] = {
+        "tls.key", "ca.crt",        "ca.crl",          JOIN_STATE_FILE,
+        "tls.crt", CERT_STATE_FILE, HOST_MACHINE_FILE, HOST_INTERFACES_FILE};
     int code = EXIT_DONE;
     for (unsigned i = 0; i < sizeof names / sizeof names[0] && code == EXIT_DONE; i++) {
         char *path = xasprintf("%s/%s", dir, names[i]);

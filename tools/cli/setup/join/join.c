@@ -658,6 +658,8 @@ static int join_with_token(struct join *j)
         code = renew_certificates(j);
     else if (is_there && join_is_barred(kind, NULL))
         code = join_fail_barred(kind);
+    else if (is_there && host_identity_read(key_dir(j), &(struct identity){0}))
+        code = host_identity_record(key_dir(j)); /* Versions before 0.7.0 recorded no interfaces. */
     if (code != EXIT_DONE)
         return code;
     return is_node             ? join_as_node(j, is_there)

@@ -18,7 +18,7 @@
 
 #define TLS_PATHS(dir)                                                                             \
     dir, dir "/tls.key", dir "/ca.crt", dir "/ca.crl", dir "/tls.crt", dir "/" CERT_STATE_FILE,    \
-        dir "/" HOST_MACHINE_FILE
+        dir "/" HOST_MACHINE_FILE, dir "/" HOST_INTERFACES_FILE
 
 /* A directory precedes its entries, because the paths are restored in reverse order. */
 static const char *const paths[] = {
