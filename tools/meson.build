@@ -112,6 +112,8 @@ holdfast = executable(
     'cli/setup/host/host.c',
     'cli/setup/host/host_data.c',
     'cli/setup/host/host_mount.c',
+    'cli/setup/host/mount_list.c',
+    'cli/setup/host/other_mounts.c',
     'cli/setup/host/host_node.c',
     'cli/setup/cert/identities.c',
     'cli/main.c',

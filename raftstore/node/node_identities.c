@@ -262,6 +262,15 @@ change(struct node *n, uint64_t request_id, const json_t *request, const char **
         return REPLICA_OK;
     }
     import_member(n, n->config.id); /* A new cluster must not wait for its first sweep. */
+    /* The name's record is final, so only this mark tells a second revocation from a host that has left. */
+    if (action == REGISTRY_REVOKE && crt.key[0] == '\0') {
+        char mark[40];
+        (void)snprintf(mark, sizeof mark, "revoked at %" PRIu64,
+                       replica_view(n->replica).last_index);
+        enum replica_status status = submit(n, 0, REGISTRY_UPDATE, &crt, mark, 0);
+        if (status != REPLICA_OK)
+            return status;
+    }
     return submit(n, request_id, action, &crt, field(request, "certificate"),
                   (uint64_t)json_integer_value(json_object_get(request, "node")));
 }

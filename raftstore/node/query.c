@@ -86,6 +86,7 @@ hold_make(struct gather *g, const struct lock_hold_view *v, const struct lock_fi
         h->origin_host = pack_binary(v->origin_host);
     h->user = pack_binary(v->holder.names.user);
     h->program = pack_binary(holder_program(&v->holder));
+    h->is_finished = v->holder.handover == LOCK_HANDOVER_FINISH;
     h->pid = v->holder.pid;
     h->uid = v->holder.uid;
     h->gid = v->holder.gid;
@@ -98,7 +99,7 @@ hold_make(struct gather *g, const struct lock_hold_view *v, const struct lock_fi
     h->session_bound = v->ttl_ms == 0;
     h->limit = v->limit;
     g->bytes +=
-        204 + v->owner.size + v->note.size + v->origin_host.size + h->user.len + h->program.len;
+        207 + v->owner.size + v->note.size + v->origin_host.size + h->user.len + h->program.len;
     return h;
 }
 

@@ -4,179 +4,31 @@
  * Each mount is probed from a child process, because a hung daemon would block the caller. */
 #include "tools/cli/core/paths.h"
 #include "tools/cli/doctor/doctor.h"
-
-#include "raftstore/base/config_file.h"
+#include "tools/cli/setup/host/mount_list.h"
 
 #include <dirent.h>
 #include <errno.h>
-#include <mntent.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#define MOUNTS_MAX 64
-#define UNIT       "holdfast-mount@" /* The UNIT constants must match packaging/systemd. */
-#define UNIT_FILES "/etc/holdfast/mounts"
-#define UNIT_END   ".conf"
-
-struct doctor_mount {
-    char *dir, *source, *tls; /* Owned; `tls` is NULL if unknown. */
-    char *unit;               /* Owned: NAME of holdfast-mount@NAME; NULL if not a service. */
-    bool is_in_fstab;         /* An fstab entry takes precedence over a service. */
-    char *next_source;        /* Owned: node addresses for the next start; NULL if unknown. */
-    bool has_cluster_service; /* A service is configured to mount a cluster here. */
-    bool has_invalid_file;    /* The service's configuration file has errors. */
-    struct probe *probe;      /* NULL if the mount is configured but not mounted. */
-};
-
-static bool is_ours(const struct mntent *m)
-{
-    return strcmp(m->mnt_type, "holdfast") == 0 || strcmp(m->mnt_type, "fuse.holdfast") == 0;
-}
-
-/* Return the value of a mount option, or NULL if it has none.  The caller frees it. */
-static char *option_of(const struct mntent *m, const char *name)
-{
-    const char *at = hasmntopt(m, name);
-    const char *value = at != NULL ? at + strlen(name) : "";
-    if (*value != '=')
-        return NULL;
-    char *copy = xstrdup(value + 1);
-    copy[strcspn(copy, ",")] = '\0';
-    return copy;
-}
-
-static unsigned read_mounts(struct doctor_mount *list)
-{
-    unsigned n = 0;
-    FILE *f = setmntent("/proc/self/mounts", "re");
-    for (const struct mntent *m; f != NULL && n < MOUNTS_MAX && (m = getmntent(f)) != NULL;) {
-        if (!is_ours(m))
-            continue;
-        char *status = xasprintf("%s/.holdfast/status", m->mnt_dir);
-        list[n++] = (struct doctor_mount){
-            .dir = xstrdup(m->mnt_dir),
-            .source = xstrdup(m->mnt_fsname),
-            .probe = probe_file(status),
-        };
-        free(status);
-    }
-    if (f != NULL)
-        (void)endmntent(f);
-    return n;
-}
-
-/* Return the index of the mount on `dir`, or `n` if there is none. */
-static unsigned find_dir(const struct doctor_mount *list, unsigned n, const char *dir)
-{
-    unsigned i = 0;
-    while (i < n && strcmp(list[i].dir, dir) != 0)
-        i++;
-    return i;
-}
-
-/* Merge the Holdfast entries of /etc/fstab into `list`.  Return: the new length. */
-static unsigned read_fstab(struct doctor_mount *list, unsigned n)
-{
-    FILE *f = setmntent("/etc/fstab", "re");
-    for (const struct mntent *m; f != NULL && n < MOUNTS_MAX && (m = getmntent(f)) != NULL;) {
-        if (!is_ours(m))
-            continue;
-        unsigned i = find_dir(list, n, m->mnt_dir);
-        if (i == n && hasmntopt(m, "noauto") != NULL)
-            continue;
-        if (i == n)
-            list[n++] =
-                (struct doctor_mount){.dir = xstrdup(m->mnt_dir), .source = xstrdup(m->mnt_fsname)};
-        list[i].is_in_fstab = true;
-        if (list[i].next_source == NULL)
-            list[i].next_source = xstrdup(m->mnt_fsname);
-        if (list[i].tls == NULL)
-            list[i].tls = option_of(m, "tls");
-    }
-    if (f != NULL)
-        (void)endmntent(f);
-    return n;
-}
-
-/* Convert a systemd instance name to an owned path: "srv-my\x2dlocks" becomes /srv/my-locks. */
-static char *dir_of_unit(const char *name)
-{
-    struct buf dir = BUF_INIT;
-    if (strcmp(name, "-") != 0)
-        buf_add(&dir, "/", 1);
-    for (const char *at = name; *at != '\0'; at++) {
-        unsigned byte = 0;
-        if (at[0] == '\\' && sscanf(at, "\\x%2x", &byte) == 1 && byte != 0)
-            at += 3;
-        else
-            byte = *at == '-' ? '/' : (unsigned char)*at;
-        buf_add(&dir, &(char){(char)byte}, 1);
-    }
-    buf_add(&dir, "", 1);
-    return (char *)dir.data;
-}
-
-static char *value_in(const struct config_file *config, const char *name)
-{
-    const char *value = config_file_value(config, name);
-    return value != NULL ? xstrdup(value) : NULL;
-}
-
-/* Merge the configuration files of the mount services into `list`.  Return: the new length. */
-static unsigned read_units(struct doctor_mount *list, unsigned n)
-{
-    DIR *d = opendir(UNIT_FILES);
-    for (const struct dirent *e; d != NULL && n < MOUNTS_MAX && (e = readdir(d)) != NULL;) {
-        const char *end = strrchr(e->d_name, '.');
-        struct config_file config;
-        char *message = NULL;
-        if (end == NULL || end == e->d_name || strcmp(end, UNIT_END) != 0)
-            continue;
-        char *path = xasprintf(UNIT_FILES "/%s", e->d_name);
-        char *unit = xasprintf("%.*s", (int)(end - e->d_name), e->d_name), *dir = dir_of_unit(unit);
-        unsigned i = find_dir(list, n, dir);
-        /* check_file() reports the errors. */
-        (void)config_file_read_mount(path, &config, &message);
-        char *source = value_in(&config, "source");
-        if (i == n)
-            list[n++] = (struct doctor_mount){.dir = xstrdup(dir),
-                                              .source = xstrdup(source != NULL ? source : "")};
-        list[i].has_cluster_service |= source != NULL && strchr(source, ':') != NULL;
-        if (list[i].unit == NULL && !list[i].is_in_fstab) {
-            list[i].unit = xstrdup(unit);
-            list[i].next_source = source != NULL ? xstrdup(source) : NULL;
-        }
-        if (list[i].tls == NULL)
-            list[i].tls = value_in(&config, "tls");
-        config_file_deinit(&config);
-        free(message);
-        free(source);
-        free(dir);
-        free(unit);
-        free(path);
-    }
-    if (d != NULL)
-        (void)closedir(d);
-    return n;
-}
-
 /* Return the path of the file that configures a mount.  The caller frees it. */
-static char *file_of(const struct doctor_mount *m)
+static char *file_of(const struct listed_mount *m)
 {
-    return m->unit != NULL ? xasprintf(UNIT_FILES "/%s" UNIT_END, m->unit) : xstrdup("/etc/fstab");
+    return m->unit != NULL ? xasprintf(MOUNT_UNIT_FILES "/%s" MOUNT_UNIT_SUFFIX, m->unit)
+                           : xstrdup("/etc/fstab");
 }
 
 /* Return the command that starts a configured mount, or replaces an active one.  The caller frees
  * it. */
-static char *mount_command(const struct doctor_mount *m)
+static char *mount_command(const struct listed_mount *m)
 {
     char *dir = advice_quote(m->dir), *file = file_of(m), *start;
-    bool is_active = m->probe != NULL;
+    bool is_active = m->is_mounted;
     if (m->unit == NULL)
         start = xasprintf("mount %s", dir);
     else if (host_has_systemd())
-        start =
-            xasprintf("systemctl %s '" UNIT "%s'", is_active ? "restart" : "enable --now", m->unit);
+        start = xasprintf("systemctl %s '" MOUNT_UNIT "%s'", is_active ? "restart" : "enable --now",
+                          m->unit);
     else
         start = advice_mount(file, m->dir);
     char *command =
@@ -190,7 +42,7 @@ static char *mount_command(const struct doctor_mount *m)
 }
 
 /* Return the remedy `action`, followed by mount_command().  The caller frees it. */
-static char *start_remedy(const struct doctor_mount *m, const char *action)
+static char *start_remedy(const struct listed_mount *m, const char *action)
 {
     char *file = file_of(m);
     char *text =
@@ -202,7 +54,7 @@ static char *start_remedy(const struct doctor_mount *m, const char *action)
 }
 
 /* Report the errors in the configuration file of a mount service. */
-static void check_file(struct doctor *d, struct doctor_mount *m)
+static void check_file(struct doctor *d, struct listed_mount *m)
 {
     char *file = file_of(m), *errors = doctor_mount_errors(d, file, m->dir, m->tls);
     m->has_invalid_file = errors != NULL;
@@ -212,7 +64,7 @@ static void check_file(struct doctor *d, struct doctor_mount *m)
             d, "mount-options",
             xasprintf("The configuration of the mount %s is invalid: %s", m->dir, errors),
             host_has_systemd()
-                ? doctor_remedy(text, xasprintf("systemctl restart '" UNIT "%s'", m->unit))
+                ? doctor_remedy(text, xasprintf("systemctl restart '" MOUNT_UNIT "%s'", m->unit))
                 : xstrdup(text));
         free(text);
     }
@@ -221,7 +73,7 @@ static void check_file(struct doctor *d, struct doctor_mount *m)
 }
 
 /* Report a mount that the cluster's policy locks out. */
-static void check_binding(struct doctor *d, const struct doctor_mount *m)
+static void check_binding(struct doctor *d, const struct listed_mount *m)
 {
     char *remedy = m->tls != NULL && strchr(m->source, ':') != NULL
                        ? host_mount_denial(m->source, m->tls)
@@ -243,7 +95,7 @@ static unsigned count_files(const char *dir)
     return n;
 }
 
-static void report_not_mounted(struct doctor *d, const struct doctor_mount *m)
+static void report_not_mounted(struct doctor *d, const struct listed_mount *m)
 {
     unsigned n = count_files(m->dir);
     char files[100] = "";
@@ -272,7 +124,7 @@ static char *line_of(const char *text, const char *key)
 }
 
 /* Check the contents of a mount's .holdfast/status.  Return: true if the mount is connected. */
-static bool check_text(struct doctor *d, const struct doctor_mount *m, const char *text)
+static bool check_text(struct doctor *d, const struct listed_mount *m, const char *text)
 {
     char *connected = line_of(text, "connected"), *error = line_of(text, "error");
     char *state = line_of(text, "session_state");
@@ -292,11 +144,11 @@ static bool check_text(struct doctor *d, const struct doctor_mount *m, const cha
 }
 
 /* Check an active mount.  Return: true if it responds and is connected. */
-static bool check_mount(struct doctor *d, const struct doctor_mount *m)
+static bool check_mount(struct doctor *d, const struct listed_mount *m, struct probe *probe)
 {
     char *text = NULL;
     int error = 0;
-    enum probe_result result = probe_finish(m->probe, &text, &error);
+    enum probe_result result = probe_finish(probe, &text, &error);
     bool fine = result == PROBE_FINE && check_text(d, m, text);
     doctor_checked(d, xasprintf("the mount %s", m->dir));
     free(text);
@@ -336,7 +188,7 @@ static char *clients_of(const struct doctor_node *node)
 
 /* Check that a mount shares its locks with the cluster that this host is configured for. */
 static void check_same_cluster(struct doctor *d,
-                               const struct doctor_mount *m,
+                               const struct listed_mount *m,
                                const struct doctor_node *node,
                                bool works)
 {
@@ -373,7 +225,7 @@ void doctor_route_deinit(struct doctor_route *route)
 }
 
 static void
-update_route(struct doctor_route *route, const struct doctor_mount *m, bool works, bool tls_works)
+update_route(struct doctor_route *route, const struct listed_mount *m, bool works, bool tls_works)
 {
     /* Prefer the configuration, which may have gained nodes since the mount started. */
     const char *source = m->next_source != NULL ? m->next_source : m->source;
@@ -392,17 +244,23 @@ update_route(struct doctor_route *route, const struct doctor_mount *m, bool work
 
 void doctor_mounts(struct doctor *d, const struct doctor_node *node, struct doctor_route *ret_route)
 {
-    struct doctor_mount *list = xcalloc(MOUNTS_MAX, sizeof *list);
-    unsigned n = read_units(list, read_fstab(list, read_mounts(list)));
+    struct mount_list list;
+    struct probe *probes[MOUNT_LIST_MAX] = {NULL};
+    mount_list_read(&list);
+    for (unsigned i = 0; i < list.n; i++) { /* The probes of hung mounts time out together. */
+        char *status = xasprintf("%s/.holdfast/status", list.all[i].dir);
+        probes[i] = list.all[i].is_mounted ? probe_file(status) : NULL;
+        free(status);
+    }
     *ret_route = (struct doctor_route){0};
-    for (unsigned i = 0; i < n; i++) {
-        struct doctor_mount *m = &list[i];
+    for (unsigned i = 0; i < list.n; i++) {
+        struct listed_mount *m = &list.all[i];
         if (m->unit != NULL)
             check_file(d, m);
         check_binding(d, m);
-        if (m->probe == NULL)
+        if (!m->is_mounted)
             report_not_mounted(d, m);
-        bool works = m->probe != NULL && check_mount(d, m);
+        bool works = m->is_mounted && check_mount(d, m, probes[i]);
         check_same_cluster(d, m, node, works);
         update_route(ret_route, m, works, m->tls != NULL && doctor_certificate(d, m->tls, "mount"));
         if (m->next_source != NULL && strchr(m->next_source, ':') != NULL) {
@@ -411,11 +269,6 @@ void doctor_mounts(struct doctor *d, const struct doctor_node *node, struct doct
                              m->next_source, m->tls);
             free(file);
         }
-        free(m->dir);
-        free(m->source);
-        free(m->tls);
-        free(m->unit);
-        free(m->next_source);
     }
-    free(list);
+    mount_list_deinit(&list);
 }

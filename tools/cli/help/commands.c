@@ -300,11 +300,11 @@ const struct command_row commands[] = {
         .group = CLUSTER,
         .arguments = "[mount|gateway]",
         .summary = "take a mount or gateway out of the cluster",
-        .text = "Stop this host's mount and gateway, or only the named one, and revoke and delete "
-                "their keys.  "
-                "Another host can then join under the same name.  The command is refused while the "
-                "host "
-                "holds locks.  A clone does not revoke the key that it has copied.  Requires root.",
+        .text = "Stop this host's mounts and gateway, or only the named kind, and revoke and "
+                "delete their keys.  Another host can then join under the same name.  The command "
+                "is refused while the host holds locks, or has a node that is a member.  A removed "
+                "node is stopped, and its files are moved to /var/lib/holdfast-old.*.  A clone "
+                "does not revoke the key that it has copied.  Requires root.",
         .instead = " quit exit deregister ",
         .options = no_options,
         .refused = OPTION_BIT(OPTION_CLUSTER) | OPTION_BIT(OPTION_MOUNT) | OPTION_BIT(OPTION_TLS),

@@ -222,6 +222,7 @@ bool host_is_mounted(void);
  *
  * @purpose: completes "cannot ..." in the error message. */
 int host_unmount_idle(const char *purpose);
+int host_unmount_dir(const char *dir, const char *purpose); /* Any mount, without its service. */
 
 /* Remove the mount's configuration, unless that was edited by hand. */
 void host_mount_remove_config(void);

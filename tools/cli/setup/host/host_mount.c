@@ -170,23 +170,28 @@ bool host_is_mounted(void)
     return found;
 }
 
+int host_unmount_dir(const char *dir, const char *purpose)
+{
+    char *path = xasprintf("%s/.holdfast/status", dir), *status = NULL;
+    (void)probe_finish(probe_file(path), &status, NULL);
+    bool has_holds = status != NULL && strstr(status, "\nholds=") != NULL &&
+                     strstr(status, "\nholds=0\n") == NULL;
+    free(status);
+    free(path);
+    if (!has_holds && umount2(dir, 0) == 0)
+        return EXIT_DONE;
+    return cli_fail(EXIT_REFUSED,
+                    "cannot %s: %s cannot be unmounted (%s).  Stop the programs that use it "
+                    "('fuser -vm %s'), and retry",
+                    purpose, dir, has_holds ? "this host holds locks" : strerror(errno), dir);
+}
+
 int host_unmount_idle(const char *purpose)
 {
-    if (host_is_mounted()) {
-        char *status = NULL;
-        (void)probe_finish(probe_file(HOST_MOUNT_POINT "/.holdfast/status"), &status, NULL);
-        bool has_holds = status != NULL && strstr(status, "\nholds=") != NULL &&
-                         strstr(status, "\nholds=0\n") == NULL;
-        free(status);
-        if (has_holds || umount2(HOST_MOUNT_POINT, 0) < 0)
-            return cli_fail(EXIT_REFUSED,
-                            "cannot %s: " HOST_MOUNT_POINT
-                            " cannot be unmounted (%s).  Stop the programs that use it "
-                            "('fuser -vm " HOST_MOUNT_POINT "'), and retry",
-                            purpose, has_holds ? "this host holds locks" : strerror(errno));
-    }
-    (void)service_control(SERVICE_MOUNT, "stop", NULL); /* The mount need not be a service. */
-    return EXIT_DONE;
+    int code = host_is_mounted() ? host_unmount_dir(HOST_MOUNT_POINT, purpose) : EXIT_DONE;
+    if (code == EXIT_DONE)
+        (void)service_control(SERVICE_MOUNT, "stop", NULL); /* The mount need not be a service. */
+    return code;
 }
 
 void host_mount_remove_config(void)

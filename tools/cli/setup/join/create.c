@@ -2,6 +2,7 @@
  * hosts. */
 #include "tools/cli/setup/cert/cert.h"
 #include "tools/cli/setup/join/invite.h"
+#include "tools/cli/setup/join/join.h"
 #include "tools/cli/setup/setup.h"
 
 #include "raftstore/tls/ca.h"
@@ -186,6 +187,10 @@ int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n
         code = local_mount_need_idle();
     int rv = code == EXIT_DONE ? host_read_node(&node) : 0;
     host_watch_changes();
+    if (code == EXIT_DONE && rv == 0 && join_is_removed_node())
+        code = cli_fail(EXIT_REFUSED,
+                        "cannot create a cluster: this host's node was removed from a cluster "
+                        "that still runs.  Run 'holdfast cluster leave' first");
     if (code == EXIT_DONE && rv < 0 && !host_has_node_config()) {
         code = make_cluster(opt);
         rv = code == EXIT_DONE ? host_read_node(&node) : 0;

@@ -67,10 +67,12 @@ json_t *invitation_hosts(const char *dir, const struct invitation *invitation)
 int invitation_use(const char *dir,
                    struct invitation *invitation,
                    const char *name,
-                   const char *key)
+                   const char *key,
+                   const char *revocation)
 {
     json_t *hosts = invitation_hosts(dir, invitation);
-    (void)json_array_append_new(hosts, json_pack("{s:s, s:s}", "name", name, "key", key));
+    (void)json_array_append_new(
+        hosts, json_pack("{s:s, s:s, s:s*}", "name", name, "key", key, "revocation", revocation));
     invitation->uses_left--;
     return save(dir, invitation, hosts);
 }

@@ -6,7 +6,7 @@
 #include "tools/cli/setup/cert/cert.h"
 #include "tools/cli/setup/host/advice.h"
 #include "tools/cli/setup/host/gateway.h"
-#include "tools/cli/setup/host/host.h"
+#include "tools/cli/setup/host/mount_list.h"
 #include "tools/cli/setup/join/admission.h"
 #include "tools/cli/setup/join/join_rollback.h"
 #include "tools/cli/setup/setup.h"
@@ -38,7 +38,8 @@ struct join {
     struct join_token token; /* The one that is being tried. */
     char inviter[300];       /* HOST:PORT of its join server. */
     bool replaces_identity;
-    bool renews;     /* The current request is only for renewed certificates. */
+    struct mount_list other_mounts; /* They were stopped, because they had the old identity. */
+    bool renews;                    /* The current request is only for renewed certificates. */
     json_t *renewal; /* Owned: the response to that request; NULL if none was needed. */
 };
 
@@ -634,7 +635,7 @@ static int renew_certificates(struct join *j)
 
 /* ---- The command ----------------------------------------------------------------------------- */
 
-static int give_up_identity(const struct join *j)
+static int give_up_identity(struct join *j)
 {
     static const char purpose[] = "replace this host's identity";
     struct identity old;
@@ -643,6 +644,8 @@ static int give_up_identity(const struct join *j)
                identity_kind_name(old.kind), old.name);
     int code =
         old.kind == IDENTITY_GATEWAY ? host_stop_gateway(purpose) : host_unmount_idle(purpose);
+    if (code == EXIT_DONE && old.kind != IDENTITY_GATEWAY)
+        code = other_mounts_stop(purpose, &j->other_mounts);
     return code == EXIT_DONE ? host_identity_remove(key_dir(j)) : code;
 }
 
@@ -703,6 +706,7 @@ int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, 
     } else {
         join_rollback();
     }
+    other_mounts_restart(&j.other_mounts);
     json_decref(j.renewal);
     return host_print_result(code);
 }

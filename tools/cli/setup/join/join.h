@@ -75,4 +75,7 @@ int join_query_members(struct cli *cli, const struct host_node *node, struct nod
 /* Return the entry of node `id`, or NULL if that node did not respond. */
 const struct node_report *query_nodes_find(const struct nodes_report *s, uint64_t id);
 
+/* Return true if the cluster confirms that this host's node is not one of its members. */
+bool join_is_removed_node(void);
+
 #endif

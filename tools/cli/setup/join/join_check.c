@@ -37,16 +37,18 @@ static bool is_barred_by(const struct node_report *node)
                                strstr(refusal, " was removed from the cluster") != NULL);
 }
 
-bool join_is_barred(enum identity_kind kind, const char *addresses)
+/* Return true if `test` holds for the response of any node to the certificate of `kind`. */
+static bool
+any_node(enum identity_kind kind, const char *addresses, bool (*test)(const struct node_report *))
 {
     struct cli cli = {.timeout_ms = QUERY_MS};
     char *message = NULL, *known = identities_known_addresses(join_tls_dir(kind));
-    bool is_barred = false;
+    bool is_found = false;
     if (tls_context_load(join_tls_dir(kind), &cli.tls, &message) == 0 &&
         uv_loop_init(&cli.loop) == 0) {
         struct nodes_report *s = query_nodes_at(&cli, addresses != NULL ? addresses : known);
         for (unsigned i = 0; i < s->n; i++)
-            is_barred |= is_barred_by(&s->nodes[i]);
+            is_found |= test(&s->nodes[i]);
         query_nodes_free(s);
         (void)uv_run(&cli.loop, UV_RUN_NOWAIT);
         (void)uv_loop_close(&cli.loop);
@@ -54,7 +56,29 @@ bool join_is_barred(enum identity_kind kind, const char *addresses)
     tls_context_unref(cli.tls);
     free(known);
     free(message);
-    return is_barred;
+    return is_found;
+}
+
+bool join_is_barred(enum identity_kind kind, const char *addresses)
+{
+    return any_node(kind, addresses, is_barred_by);
+}
+
+static bool leads_without_own_node(const struct node_report *node)
+{
+    struct host_node own;
+    bool does = host_read_node(&own) == 0 && node->status != NULL &&
+                strcmp(node->status->state, "leader") == 0 && node->reply->n_members > 0 &&
+                health_member(node, own.id) == NULL;
+    host_node_deinit(&own);
+    return does;
+}
+
+bool join_is_removed_node(void)
+{
+    /* The certificate of a removed node is not renewed, and that of its mount may be revoked. */
+    return any_node(IDENTITY_MOUNT, NULL, leads_without_own_node) ||
+           join_is_barred(IDENTITY_NODE, NULL);
 }
 
 int join_fail_barred(enum identity_kind kind)
@@ -267,9 +291,10 @@ static int check_identity(enum identity_kind kind, const char *name)
     int rv = identity_parse(bytes_str(uri), &(struct identity){0});
     free(uri);
     if (rv < 0)
-        return cli_fail(
-            EXIT_USAGE,
-            "cannot join: --name is not a valid host name.  Use only letters, digits, '.' and '-'");
+        return cli_fail(EXIT_USAGE,
+                        "cannot join: --name is not a valid host name.  Use at most %u letters, "
+                        "digits, '.' and '-'",
+                        IDENTITY_NAME_BYTES_MAX);
     /* Earlier releases accept the option, and scripts rely on their output. */
     if (kind == IDENTITY_GATEWAY && name != NULL && isatty(STDERR_FILENO))
         cli_report("warning: --name has no effect on a gateway: give its names to 'holdfast "

@@ -1,4 +1,4 @@
-/* `holdfast cluster leave`: takes this host's mount and gateway out of the cluster.
+/* `holdfast cluster leave`: takes this host's mounts, gateway and removed node out of the cluster.
  *
  *     check for locks --> stop the service --> check again --> revoke the key --> remove the files
  *
@@ -8,10 +8,12 @@
 #include "tools/cli/setup/cert/identities.h"
 #include "tools/cli/setup/host/advice.h"
 #include "tools/cli/setup/host/gateway.h"
+#include "tools/cli/setup/host/mount_list.h"
 #include "tools/cli/setup/join/join.h"
 #include "tools/cli/setup/setup.h"
 
 #include <errno.h>
+#include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -26,6 +28,14 @@ struct leaving_role {
     size_t n_holds;
 };
 
+/* Return true for a lease that only keeps other hosts from repeating a job.  It needs no renewal. */
+static bool is_finished(const Hf__Hold *h)
+{
+    size_t n = strlen(CLI_NOTE_ENDED);
+    return h->is_finished || (!h->session_bound && h->kind == LOCK_KIND_API && h->note.len > n &&
+                              memcmp(h->note.data, CLI_NOTE_ENDED, n) == 0);
+}
+
 static void count_holds(void *arg, const Hf__Node *node)
 {
     struct leaving_role *role = arg;
@@ -35,7 +45,7 @@ static void count_holds(void *arg, const Hf__Node *node)
         /* A certificate also speaks for the hosts NAME:SUFFIX. */
         if (origin.host.size > size && ((const char *)origin.host.data)[size] == ':')
             origin.host.size = size;
-        role->n_holds += !node->holds[i]->lapsed &&
+        role->n_holds += !node->holds[i]->lapsed && !is_finished(node->holds[i]) &&
                          bytes_equal(origin.host, bytes_str(role->identity.name)) &&
                          origin.is_gateway == (role->identity.kind == IDENTITY_GATEWAY);
     }
@@ -89,14 +99,19 @@ static int leave_role(struct leaving_role *role)
     int code = is_mount ? host_unmount_idle(PURPOSE) : host_stop_gateway(PURPOSE);
     if (code != EXIT_DONE)
         return code;
-    code = need_no_holds(role);
+    struct mount_list others = {0};
+    code = is_mount ? other_mounts_stop(PURPOSE, &others) : EXIT_DONE;
+    if (code == EXIT_DONE)
+        code = need_no_holds(role);
     if (code == EXIT_DONE && role->revokes)
         code = revoke_own_key(role);
     if (code != EXIT_DONE) {
         if (was_running) /* These print their own errors. */
             (void)(is_mount ? host_mount(NULL) : host_start_gateway());
+        other_mounts_restart(&others);
         return code;
     }
+    other_mounts_disable(&others);
     (void)service_control(is_mount ? SERVICE_MOUNT : SERVICE_GATEWAY, "disable", NULL);
     code = host_identity_remove(role->dir);
     (void)rmdir(role->dir); /* It stays if it has files of the administrator. */
@@ -147,6 +162,36 @@ static int leave_roles(const struct cli *cli, enum identity_kind only, json_t *l
     return code;
 }
 
+/* Stop a removed node, and move its files away.  They are not deleted, because they may be the last copy of
+ * the CA.  node.conf goes last, so that an interrupted command resumes. */
+static int retire_node(const struct cli *cli, const struct host_node *node, json_t *left)
+{
+    char old[] = "/var/lib/holdfast-old.XXXXXX";
+    glob_t files = {0};
+    int code = host_stop_node(node);
+    if (code != EXIT_DONE)
+        return code;
+    (void)service_control(SERVICE_JOINS, "stop", NULL);
+    if (mkdtemp(old) == NULL)
+        return cli_fail(EXIT_CANT_WRITE, "cannot create %s: %s", old, strerror(errno));
+    (void)glob("{" HOST_NODE_DATA "/*," HOST_CA_DIR "," HOST_POLICY "," HOST_ROOT_TLS
+               "," HOST_NODE_TLS "," HOST_NODE_CONF "}",
+               GLOB_BRACE, NULL, &files);
+    for (size_t i = 0; i < files.gl_pathc && code == EXIT_DONE; i++) {
+        if (host_run((const char *const[]){"mv", files.gl_pathv[i], old, NULL}) != 0)
+            code = cli_fail(EXIT_CANT_WRITE, "cannot move %s to %s: fix the error above and retry",
+                            files.gl_pathv[i], old);
+    }
+    globfree(&files);
+    (void)json_array_append_new(left, json_sprintf("node/%llu", (unsigned long long)node->id));
+    if (code == EXIT_DONE)
+        (void)fprintf(cli->json ? stderr : stdout,
+                      "The removed node's data and keys are now in %s.  Delete that directory: it "
+                      "has the CA key.\n",
+                      old);
+    return code;
+}
+
 int cli_cluster_leave(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     const char *dirs[CERT_DIRS_MAX];
@@ -157,14 +202,19 @@ int cli_cluster_leave(struct cli *cli, const struct cli_options *options, int n,
     int code = host_need_root("cluster leave");
     if (code != EXIT_DONE)
         return code;
-    if (only != IDENTITY_GATEWAY && host_has_node_config())
+    bool has_node = only != IDENTITY_GATEWAY && host_has_node_config();
+    if (has_node && !join_is_removed_node())
         return cli_fail(EXIT_REFUSED,
                         "cannot " PURPOSE
-                        ": this host is a node.  Remove it with 'holdfast member remove ID', "
-                        "or only its gateway with 'holdfast cluster leave gateway'");
+                        ": this host is a node.  First remove it with 'holdfast member remove ID', "
+                        "or remove only its gateway with 'holdfast cluster leave gateway'");
     json_t *left = json_array();
     int fd = cert_dirs(&(struct cli){0}, dirs) > 0 ? cert_lock() : -1;
     code = leave_roles(cli, only, left);
+    struct host_node node = {0};
+    if (code == EXIT_DONE && has_node && host_read_node(&node) == 0)
+        code = retire_node(cli, &node, left);
+    host_node_deinit(&node);
     cert_unlock(fd);
     bool changed = json_array_size(left) > 0;
     if (changed && cert_dirs(&(struct cli){0}, dirs) == 0)
