@@ -5,6 +5,7 @@
 #include "tools/cli/core/paths.h"
 #include "tools/cli/doctor/doctor.h"
 #include "tools/cli/setup/host/mount_list.h"
+#include "tools/cli/setup/join/join.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -203,7 +204,8 @@ static void check_same_cluster(struct doctor *d,
         text = xasprintf("%s %s a local mount, but this host is configured for a cluster: other "
                          "hosts can hold the same locks at the same time",
                          m->dir, is_local ? "is" : "will start again as");
-    else if (is_for_node && works && !probe_mount_has_node(m->dir, clients, true))
+    else if (is_for_node && works && !probe_mount_has_node(m->dir, clients, true) &&
+             !join_is_removed_node())
         text = xasprintf("%s is a mount of another cluster (%s) than that of this host's node (%s)",
                          m->dir, m->source, clients);
     if (text != NULL)

@@ -1,7 +1,9 @@
 /* Checks of `holdfast doctor` that the cluster cannot answer for this host: another machine may
- * respond at the node's address, or use the same certificate. */
+ * respond at the node's address, or use the same certificate, and a service may not return after a reboot. */
 #include "tools/cli/doctor/doctor.h"
 #include "tools/cli/setup/cert/cert.h"
+#include "tools/cli/setup/host/mount_list.h"
+#include "tools/cli/setup/join/invitation.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -52,18 +54,91 @@ static bool needs_node_service(void)
     return needs;
 }
 
-void doctor_services(struct doctor *d, const struct doctor_node *node)
+/* A node cannot start without its address, and the other checks would blame the network. */
+static void check_node_address(struct doctor *d)
 {
-    /* Another finding can be the cause, or a reason not to start the service. */
+    struct host_node node;
+    if (host_read_node(&node) == 0 && !host_has_address(&node) && service_pid(SERVICE_NODE) == 0)
+        doctor_report(
+            d, "node-address",
+            xasprintf("holdfastd cannot start, because %s is not an address of this host",
+                      node.raft),
+            xasprintf(
+                "give the host that address again; or run 'holdfast member move %llu=RAFT,CLIENT' "
+                "with the new addresses on another node, and put them into " HOST_NODE_CONF,
+                (unsigned long long)node.id));
+    host_node_deinit(&node);
+}
+
+static void report_not_enabled(struct doctor *d, const char *prefix, const char *name)
+{
+    doctor_report(d, "not-enabled",
+                  xasprintf("The service %s%s will not start after a reboot", prefix, name),
+                  doctor_remedy("enable it", xasprintf("systemctl enable '%s%s'", prefix, name)));
+}
+
+static void check_next_boot(struct doctor *d)
+{
+    struct mount_list list;
+    if (service_pid(SERVICE_NODE) != 0 && !service_control(SERVICE_NODE, "is-enabled", NULL))
+        report_not_enabled(d, "", "holdfastd");
+    if (service_pid(SERVICE_GATEWAY) != 0 && !service_control(SERVICE_GATEWAY, "is-enabled", NULL))
+        report_not_enabled(d, "", "holdfast-gateway");
+    mount_list_read(&list);
+    for (const struct listed_mount *m = list.all; m < list.all + list.n; m++) {
+        if (m->is_mounted && m->unit != NULL && !mount_unit_control(m, "is-enabled"))
+            report_not_enabled(d, MOUNT_UNIT, m->unit);
+        else if (m->unit == NULL && !m->is_in_fstab && strcmp(m->dir, HOST_MOUNT_POINT) == 0)
+            doctor_report(
+                d, "not-enabled",
+                xstrdup(HOST_MOUNT_POINT " will not be mounted after a reboot: it is neither in "
+                                         "/etc/fstab nor in " HOST_MOUNT_CONF),
+                xstrdup(
+                    "join a cluster with 'holdfast cluster join', or add the mount to /etc/fstab"));
+    }
+    mount_list_deinit(&list);
+}
+
+static void check_join_server(struct doctor *d)
+{
+    struct invitation *list = xcalloc(INVITATIONS_MAX, sizeof *list);
+    bool has_token = false;
+    /* With the time 0, the call deletes no expired invitation. */
+    for (unsigned i = 0, n = invitation_list(HOST_CA_DIR "/invitations", 0, list); i < n; i++)
+        has_token |= list[i].uses_left > 0 && list[i].ends_s > cert_now_s();
+    free(list);
+    if (has_token)
+        check_service(d, SERVICE_JOINS,
+                      "The service holdfast-invitations does not run, so this node's join tokens "
+                      "are refused");
+}
+
+static bool has_only_disk_findings(const struct doctor *d)
+{
     for (size_t i = 0; i < json_array_size(d->findings); i++)
         if (strcmp(cert_string(json_array_get(d->findings, i), "finding"), "disk") != 0)
-            return;
-    if (!host_has_systemd() || geteuid() != 0)
+            return false;
+    return true;
+}
+
+void doctor_services(struct doctor *d, const struct doctor_node *node)
+{
+    bool has_node = node->is_service && node->there;
+    if (geteuid() != 0 || doctor_has_finding(d, "clone") || doctor_has_finding(d, "no-member"))
         return;
-    if (node->is_service && node->there && needs_node_service())
+    if (has_node)
+        check_node_address(d);
+    /* Another finding can be the cause, or a reason not to start a service. */
+    if (!host_has_systemd() || !has_only_disk_findings(d))
+        return;
+    if (has_node && needs_node_service())
         check_service(d, SERVICE_NODE,
                       "The service holdfastd does not run on this host, although a node responds "
                       "at its address");
+    if (has_node)
+        check_join_server(d);
+    if (!d->is_named)
+        check_next_boot(d);
     /* An administrator who has disabled the service renews in another way. */
     if (access(ENABLED("holdfast-renew"), F_OK) == 0 &&
         (access(HOST_MOUNT_TLS "/" CERT_STATE_FILE, F_OK) == 0 ||

@@ -6,7 +6,7 @@
  *     check_host.c      the node's user, certificates, policy and data directory
  *     check_mounts.c    active mounts, and those configured in /etc/fstab or as services
  *     check_gateway.c   the gateway that is configured on this host
- *     check_services.c  whether this host is a clone, and its services run
+ *     check_services.c  whether this host is a clone, and its services run and return after a reboot
  *     check_access.c    whether the cluster accepts and renews this host's certificates
  *     check_addresses.c the node addresses with which clients start
  *     check_cluster.c   node status, connectivity and clocks
