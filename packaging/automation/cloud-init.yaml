@@ -14,6 +14,7 @@ write_files:
       TOKEN-OF-NODE-2
       TOKEN-OF-NODE-3
 runcmd:
+  # A name has at most 64 characters. The end of a longer instance ID is its unique part.
   - >-
-    holdfast cluster join /run/holdfast-tokens --name "$(cat /var/lib/cloud/data/instance-id)"
+    holdfast cluster join /run/holdfast-tokens --name "$(tail -c 61 /var/lib/cloud/data/instance-id)"
     && rm /run/holdfast-tokens

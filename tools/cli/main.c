@@ -47,11 +47,15 @@ static int check_options(const struct command_row *row, const struct option *all
 {
     uint64_t invalid =
         given & ~((bits_of(command_options) & ~row->refused) | bits_of(row->options));
-    for (; all->name != NULL; all++)
-        if ((invalid & OPTION_BIT(all->val - OPTION_ID_FIRST)) != 0)
-            return cli_fail(EXIT_USAGE, "%s has no option --%s (see holdfast %s --help)", row->name,
-                            all->name, row->name);
-    return EXIT_DONE;
+    while (all->name != NULL && (invalid & OPTION_BIT(all->val - OPTION_ID_FIRST)) == 0)
+        all++;
+    if (all->name == NULL)
+        return EXIT_DONE;
+    char *name = command_name(row);
+    int code = cli_fail(EXIT_USAGE, "%s has no option --%s (see holdfast %s --help)", name,
+                        all->name, name);
+    free(name);
+    return code;
 }
 
 /* Find the subcommand, for the message about an invalid option, which may precede it. */
@@ -191,7 +195,8 @@ static int run(struct cli *cli, struct cli_options *options, int argc, char **ar
         return code;
     if ((given & OPTION_BIT(OPTION_HELP)) != 0)
         return print_help(argc - optind, argv + optind);
-    if ((given & OPTION_BIT(OPTION_VERSION)) != 0) {
+    if ((given & OPTION_BIT(OPTION_VERSION)) != 0 ||
+        (given == 0 && argc == 2 && strcmp(argv[1], "version") == 0)) {
         (void)printf("holdfast %s\n", version_text());
         return EXIT_DONE;
     }

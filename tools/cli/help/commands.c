@@ -305,7 +305,7 @@ const struct command_row commands[] = {
                 "is refused while the host holds locks, or has a node that is a member.  A removed "
                 "node is stopped, and its files are moved to /var/lib/holdfast-old.*.  A clone "
                 "does not revoke the key that it has copied.  Requires root.",
-        .instead = " quit exit deregister ",
+        .instead = " leave quit exit deregister ",
         .options = no_options,
         .refused = OPTION_BIT(OPTION_CLUSTER) | OPTION_BIT(OPTION_MOUNT) | OPTION_BIT(OPTION_TLS),
     },
@@ -425,7 +425,7 @@ const struct command_row commands[] = {
                 "and its old data is moved aside.  Any other host gets the configuration in the "
                 "backup, and needs that node's address.\n"
                 "Requires root.  If it is interrupted, run it again.",
-        .instead = " load import ",
+        .instead = " restore load import ",
         .options = take_over_options,
         .refused = NO_CLUSTER | NO_JSON,
     },
@@ -449,7 +449,7 @@ const struct command_row commands[] = {
         .arguments = "",
         .summary = "list the nodes",
         .text = "List the nodes of the cluster.",
-        .instead = " members nodes ls show ",
+        .instead = " members node nodes ls show ",
         .options = no_options,
     },
     {
@@ -495,7 +495,7 @@ const struct command_row commands[] = {
         .summary = "remove a node from the cluster",
         .text = "Remove a node from the cluster.  If it is the leader, leadership is transferred "
                 "first.",
-        .instead = " rm delete del leave ",
+        .instead = " rm delete del ",
         .options = no_options,
     },
     {

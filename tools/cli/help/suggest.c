@@ -97,6 +97,8 @@ int suggest_verb(const char *name, const char *typed)
         char *other = command_name(row);
         if (row->verb != NULL)
             suggest_offer_words(&s, row->instead, other);
+        else if (strcmp(row->name, typed) == 0)
+            offer(&s, 0, other);
         free(other);
     }
     char *text = suggest_text(&s);

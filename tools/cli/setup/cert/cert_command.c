@@ -4,6 +4,8 @@
 #include "tools/cli/setup/cert/revocations.h"
 #include "tools/cli/setup/setup.h"
 
+#include "raftstore/base/suggest.h"
+
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -61,8 +63,36 @@ int cli_cert_verb(struct cli *cli, const struct cli_options *options, int n, cha
                                        : cert_renew(cli, opt);
 }
 
+/* Refuse to create a CA in a new directory whose name was probably meant as a verb. */
+static int check_mistyped_verb(const char *word, bool has_names)
+{
+    static const char *const verbs[][2] = {{"revoke", " rm remove delete del "},
+                                           {"list", " ls show "},
+                                           {"renew", " refresh "},
+                                           {"rotate", ""}};
+    char *spaced = xasprintf(" %s ", word);
+    const char *meant = NULL;
+    for (unsigned i = 0; meant == NULL && i < sizeof verbs / sizeof verbs[0]; i++) {
+        unsigned distance = 0;
+        /* Directories such as "dist" and "remote" must keep working, and only `revoke` takes names. */
+        bool is_close = suggest_is_close(word, verbs[i][0], &distance) &&
+                        (!has_names || (distance <= 1 && verbs[i][0][0] == 'r'));
+        if (is_close || strstr(verbs[i][1], spaced) != NULL)
+            meant = verbs[i][0];
+    }
+    free(spaced);
+    if (meant == NULL || strchr(word, '/') != NULL || access(word, F_OK) == 0)
+        return EXIT_DONE;
+    return cli_fail(
+        EXIT_USAGE,
+        "cert has no subcommand '%s': did you mean '%s'? (for a new CA directory, write ./%s)",
+        word, meant, word);
+}
+
 int cli_cert_command(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
-    int code = n < 2 || options->admin.force ? EXIT_DONE : check_new_ca(words[0]);
+    int code = n > 0 ? check_mistyped_verb(words[0], n > 1) : EXIT_DONE;
+    if (code == EXIT_DONE && n > 1 && !options->admin.force)
+        code = check_new_ca(words[0]);
     return code == EXIT_DONE ? cli_cert(cli, options, n, words) : code;
 }

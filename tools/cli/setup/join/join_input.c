@@ -30,6 +30,9 @@ static int read_tokens(const char *path, struct join_tokens *ret)
     buf_add(&text, "", 1);
     if (why == NULL)
         why = join_token_find((char *)text.data, ret);
+    for (unsigned i = 0; why == NULL && i < ret->n_damaged; i++)
+        cli_report("warning: ignoring the join token in line %u of %s: %s", ret->damaged[i].line,
+                   is_stdin ? "standard input" : path, ret->damaged[i].why);
     explicit_bzero(text.data, text.size);
     buf_deinit(&text);
     if (!is_stdin)
@@ -46,6 +49,8 @@ int join_get_tokens(const char *word, struct join_tokens *ret)
     if (why == NULL)
         return EXIT_DONE;
     if (strcmp(word, "-") == 0 || word[0] == '/' || word[0] == '.' || access(word, F_OK) == 0)
+        return read_tokens(word, ret);
+    if (strchr(word, ':') == NULL && strchr(word, '.') != NULL) /* Every token has a port. */
         return read_tokens(word, ret);
     return cli_fail(EXIT_USAGE, "invalid join token: %s", why);
 }

@@ -139,17 +139,35 @@ static const char *add_token(struct join_tokens *all, const struct join_token *t
     return NULL;
 }
 
+/* Return true for a word without an address that was meant as a token: a placeholder, or a wrapped part. */
+static bool resembles_token(const char *word)
+{
+    size_t n = strspn(word, SYMBOLS "ILO-");
+    return strncmp(word, "TOKEN-", 6) == 0 ||
+           (word[n] == '\0' && n > 2 * GROUP && strchr(word, '-') != NULL);
+}
+
 const char *join_token_find(char *text, struct join_tokens *ret)
 {
     const char *why = BAD_FORMAT, *conflict = NULL;
-    ret->n = 0;
-    for (const char *word; conflict == NULL && (word = strsep(&text, " \t\n'\"`=")) != NULL;) {
-        struct join_token token;
-        const char *error = join_token_parse(word, &token);
-        if (error == NULL)
-            conflict = add_token(ret, &token);
-        else if (strcmp(error, BAD_FORMAT) != 0)
-            why = error;
+    ret->n = ret->n_damaged = 0;
+    for (unsigned number = 1; conflict == NULL && text != NULL; number++) {
+        char *line = strsep(&text, "\n");
+        bool is_comment = line[strspn(line, " \t")] == '#';
+        while (conflict == NULL && line != NULL) {
+            const char *word = strsep(&line, " \t'\"`=,;");
+            struct join_token token;
+            const char *error = join_token_parse(word, &token);
+            if (error == NULL) {
+                conflict = add_token(ret, &token);
+                continue;
+            }
+            bool has_address = strcmp(error, BAD_FORMAT) != 0;
+            why = has_address ? error : why;
+            if ((has_address || resembles_token(word)) && !is_comment &&
+                ret->n_damaged < JOIN_TOKENS_MAX)
+                ret->damaged[ret->n_damaged++] = (struct damaged_token){number, error};
+        }
     }
     return ret->n > 0 ? conflict : why;
 }

@@ -31,7 +31,15 @@ const char *join_token_parse(const char *text, struct join_token *ret);
 #define JOIN_TOKENS_MAX 32u
 
 /* Alternative tokens for one kind of host and one cluster. */
+struct damaged_token {
+    unsigned line;
+    const char *why; /* Static. */
+};
+
 struct join_tokens {
+    struct damaged_token
+        damaged[JOIN_TOKENS_MAX]; /* Words that look like tokens, but are invalid. */
+    unsigned n_damaged;
     struct join_token list[JOIN_TOKENS_MAX];
     unsigned n;
 };
