@@ -78,6 +78,11 @@ static void partition_followers(struct world *w, const struct node *leader)
 
 static bool has_successor(const struct world *w, const struct node *leader)
 {
+    /* A node of an older release cannot show which nodes it reaches. */
+    for (unsigned i = 0; i < w->n_nodes; i++) {
+        if (w->nodes[i].level < LOCK_LEVEL_CHECKUPS)
+            return false;
+    }
     for (unsigned i = 0; i < w->n_nodes; i++) {
         if (i != leader->number && round_ns(w, i) < NEVER_NS)
             return true;

@@ -222,7 +222,7 @@ void rig_open(struct rig *g, const struct rig_stored *s)
         .id = 1,
         .address = "n1:1,n1:2",
         .seed = 42,
-        .entries_inflight_max = 1,
+        .entries_inflight_max = s->has_pipeline ? 2 : 1,
         .queue_commands_max = 8,
         .queue_commands_late = 5,
         .level_newest = s->level_newest,

@@ -57,6 +57,7 @@ struct rig_stored {
     uint32_t level_newest;
     uint64_t level_wait_ms;
     bool bootstrap_needs_all;
+    bool has_pipeline; /* Allow two uncommitted entries, as a node does, instead of one. */
 };
 
 /* Make a replica with id 1. */

@@ -114,7 +114,7 @@ static void test_stalled_leader_stays_if_its_followers_cannot_reach_each_other(v
  * Return: the number of entries in the first message that has any. */
 static size_t size_of_first_batch(unsigned vote_ms)
 {
-    rig_open(&rig, &three);
+    rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 3, .has_pipeline = true});
     while (replica_view(rig.r).state != RAFT_CANDIDATE)
         rig_pass(&rig, 1);
     Hf__RequestVoteResult vote = {
@@ -279,6 +279,7 @@ static void test_leader_does_not_blame_its_disk_for_a_long_turn(void **state)
     (void)replica_flush(rig.r, rig.now_ns, polled_ns);
     assert_int_equal(rig_count(&rig, HF__PEER_FRAME__BODY_TIMEOUT_NOW), 0);
     /* The write is still pending after the next poll, so the disk has really stalled. */
+    receive_checkup(2, (Hf__Checkup){.reached = &(uint64_t){3}, .n_reached = 1});
     (void)rig_flush(&rig);
     assert_int_equal(rig_count(&rig, HF__PEER_FRAME__BODY_TIMEOUT_NOW), 1);
     rig_close(&rig);
