@@ -12,7 +12,9 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-import cluster as lib  # type: ignore[import]
+# Measuring scripts outside the source tree import this module without tests/python.
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "tests", "e2e", "lib"))
+import cluster as lib  # type: ignore[import]  # noqa: E402
 
 RATES = {"cycle": "cycles_per_s", "handoff": "handovers_per_s", "read": "reads_per_s"}  # By mode of peers-load.
 FAILURES = (lib.Failed, OSError, ValueError, subprocess.SubprocessError)  # What a failed measurement raises.
