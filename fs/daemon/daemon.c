@@ -579,7 +579,7 @@ static void start_client(struct daemon *d)
         .loop = &d->loop,
         .addresses = d->cluster,
         .read_known = known_members_read,
-        .tls_dir = d->options->tls,
+        .tls_dir = d->config->options->tls,
         .agent = version_agent("mount.holdfast", agent),
         .host = d->host,
         .tls = d->tls,

@@ -398,8 +398,7 @@ static const char *check_cluster(struct client_peer *p, const Hf__NodeHello *hel
 {
     if (is_of_other_cluster(p, hello))
         return "this node belongs to another cluster than the one that this host has joined; if "
-               "that was "
-               "restored here, run 'holdfast --cluster ADDRESS cert renew'";
+               "that was restored here, run 'holdfast --cluster ADDRESS cert renew'";
     if (is_of_old_era(p->client, hello->era))
         return "another cluster has taken over from this node's cluster; use the new cluster's "
                "addresses, or restart this client if that cluster is gone for good";

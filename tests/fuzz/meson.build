@@ -45,7 +45,11 @@ fuzz_targets = {
     'dependencies': [auth_dep, replica_dep, telemetry_audit_dep, tls_dep, uv_dep],
   },
   'http': {
-    'sources': [files('head.c', 'http.c'), gateway_call_files, gateway_core_files],
+    'sources': [
+      files('../../raftstore/client/known_members.c', 'head.c', 'http.c'),
+      gateway_call_files,
+      gateway_core_files,
+    ],
     'dependencies': [
       auth_fetch_dep,
       gnutls_dep,

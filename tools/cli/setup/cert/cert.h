@@ -85,8 +85,8 @@ const char *cert_newest(json_t *responses);
 
 /* ---- cert_renew.c ---------------------------------------------------------------------------- */
 
-#define CERT_STATE_FILE                                                                            \
-    KNOWN_MEMBERS_FILE /* The installed generation and the last known members. */
+/* The installed generation and the last known members. */
+#define CERT_STATE_FILE KNOWN_MEMBERS_FILE
 
 /* Fetch CA changes, renew the certificates that are due, and report them to the nodes.  The caller
  * holds cert_lock(). */
