@@ -17,6 +17,9 @@
 #include <stdlib.h>
 
 #define PAGE_RECORDS 100u
+/* This line follows the recorded certificate of a host that has left, until its name is revoked.  The
+ * name's own record cannot show which came last.  PEM parsers ignore the line. */
+#define LEFT_MARK "has left\n"
 
 static char *certificate_of(const struct registry_record *r)
 {
@@ -162,6 +165,7 @@ static json_t *record_json(const struct node *n, const struct registry_record *r
     char *pem = certificate_of(r);
     json_t *o = node_record_json(r);
     (void)json_object_set_new(o, "crl", json_boolean(certificate_is_revoked(pem, n->hub.tls)));
+    (void)json_object_set_new(o, "left", json_boolean(strstr(pem, LEFT_MARK) != NULL));
     free(pem);
     return o;
 }
@@ -233,6 +237,27 @@ static bool is_returning_member(const struct node *n,
     return false;
 }
 
+static enum replica_status clear_left_marks(struct node *n, struct certificate crt)
+{
+    char uri[IDENTITY_URI_BYTES_MAX + 1];
+    enum replica_status status = REPLICA_OK;
+    const struct lock_table *t = replica_table(n->replica);
+    struct bytes name = bytes_str(identity_name(&crt.identity, uri));
+    for (const struct registry_record *r = registry_next(t, name, bytes_str(""));
+         status == REPLICA_OK && r != NULL && bytes_equal(r->name, name);
+         r = registry_next(t, name, r->key)) {
+        char *pem = certificate_of(r), *mark = strstr(pem, LEFT_MARK);
+        (void)snprintf(crt.key, sizeof crt.key, "%.*s", (int)r->key.size,
+                       (const char *)r->key.data);
+        if (mark != NULL) {
+            *mark = '\0';
+            status = submit(n, 0, REGISTRY_UPDATE, &crt, pem, 0);
+        }
+        free(pem);
+    }
+    return status;
+}
+
 static enum replica_status
 change(struct node *n, uint64_t request_id, const json_t *request, const char **ret_text)
 {
@@ -262,15 +287,9 @@ change(struct node *n, uint64_t request_id, const json_t *request, const char **
         return REPLICA_OK;
     }
     import_member(n, n->config.id); /* A new cluster must not wait for its first sweep. */
-    /* The name's record is final, so only this mark tells a second revocation from a host that has left. */
-    if (action == REGISTRY_REVOKE && crt.key[0] == '\0') {
-        char mark[40];
-        (void)snprintf(mark, sizeof mark, "revoked at %" PRIu64,
-                       replica_view(n->replica).last_index);
-        enum replica_status status = submit(n, 0, REGISTRY_UPDATE, &crt, mark, 0);
-        if (status != REPLICA_OK)
-            return status;
-    }
+    enum replica_status status = crt.key[0] == '\0' ? clear_left_marks(n, crt) : REPLICA_OK;
+    if (status != REPLICA_OK)
+        return status;
     return submit(n, request_id, action, &crt, field(request, "certificate"),
                   (uint64_t)json_integer_value(json_object_get(request, "node")));
 }
@@ -283,7 +302,12 @@ static enum replica_status leave(struct node *n, uint64_t request_id, const char
         *ret_text = "only a mount or a gateway can leave";
         return REPLICA_REFUSED;
     }
-    char *pem = stream_certificate(caller);
+    struct certificate crt;
+    char *pem = stream_certificate(caller), *marked = xasprintf("%s" LEFT_MARK, pem);
+    /* Without the mark, the host only needs a new join token to return. */
+    if (certificate_parse(pem, &crt) == 0)
+        (void)submit(n, 0, REGISTRY_UPDATE, &crt, marked, 0);
+    free(marked);
     json_t *request = json_pack("{s:s, s:s}", "action", "revoke", "certificate", pem);
     enum replica_status status = change(n, request_id, request, ret_text);
     json_decref(request);

@@ -179,12 +179,6 @@ void admission_note_certificates(const char *dir)
 
 /* ---- Checks ---------------------------------------------------------------------------------- */
 
-/* Return a value that changes whenever the requested name is revoked, or NULL if it never was. */
-static const json_t *last_revocation(const struct join_request *q)
-{
-    return json_object_get(admission_find(q->rows, q->name, "", "revoked"), "certificate");
-}
-
 /* Return true if the token would readmit a host that was shut out after it had used the token.
  * A node's token is then refused under every name, because it gives access to the CA key. */
 static bool is_token_stale(const struct join_request *q, const json_t *hosts)
@@ -194,9 +188,9 @@ static bool is_token_stale(const struct join_request *q, const json_t *hosts)
         const json_t *row = admission_find(q->rows, q->name, field(host, "key"), "revoked");
         /* An administrator revokes the whole name.  A host that has left has lost only its key. */
         bool is_shut_out =
-            row != NULL && (json_is_true(json_object_get(row, "crl")) ||
-                            (has_barred_row(q->rows, q->name, "") &&
-                             !json_equal(last_revocation(q), json_object_get(host, "revocation"))));
+            row != NULL &&
+            (json_is_true(json_object_get(row, "crl")) ||
+             (has_barred_row(q->rows, q->name, "") && !json_is_true(json_object_get(row, "left"))));
         if (q->kind == IDENTITY_NODE ? has_barred_row(q->rows, NULL, field(host, "key"))
                                      : is_shut_out)
             return true;
@@ -475,8 +469,7 @@ static char *admit(const struct admission *a, const struct join_request *q, json
     if (why != NULL || is_retry)
         return why;
     char *dir = admission_invitations(a->dir);
-    int rv =
-        invitation_use(dir, &invitation, q->name, q->key, json_string_value(last_revocation(q)));
+    int rv = invitation_use(dir, &invitation, q->name, q->key);
     free(dir);
     return rv == 0 ? NULL : refuse(ADMISSION_NO_UPDATE ": %s", strerror(-rv));
 }

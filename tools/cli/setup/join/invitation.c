@@ -67,12 +67,10 @@ json_t *invitation_hosts(const char *dir, const struct invitation *invitation)
 int invitation_use(const char *dir,
                    struct invitation *invitation,
                    const char *name,
-                   const char *key,
-                   const char *revocation)
+                   const char *key)
 {
     json_t *hosts = invitation_hosts(dir, invitation);
-    (void)json_array_append_new(
-        hosts, json_pack("{s:s, s:s, s:s*}", "name", name, "key", key, "revocation", revocation));
+    (void)json_array_append_new(hosts, json_pack("{s:s, s:s}", "name", name, "key", key));
     invitation->uses_left--;
     return save(dir, invitation, hosts);
 }

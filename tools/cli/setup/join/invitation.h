@@ -37,18 +37,14 @@ int invitation_lock(const char *dir);
 /* Write a new invitation atomically.  Return: 0 or a negative errno. */
 int invitation_save(const char *dir, const struct invitation *invitation);
 
-/* Return the hosts that have used an invitation, as [{"name", "key", "revocation"}], which the caller frees. */
+/* Return the hosts that have used an invitation, as [{"name", "key"}], which the caller frees. */
 json_t *invitation_hosts(const char *dir, const struct invitation *invitation);
 
-/* Count one use by the identity KIND/NAME with this key.
- *
- * @revocation: identifies the last revocation of that name; NULL if there was none.
- * Return: 0 or a negative errno. */
+/* Count one use by the identity KIND/NAME with this key.  Return: 0 or a negative errno. */
 int invitation_use(const char *dir,
                    struct invitation *invitation,
                    const char *name,
-                   const char *key,
-                   const char *revocation);
+                   const char *key);
 
 /* Set the invitation's name to the digest of `secret`. */
 void invitation_set_name(struct invitation *invitation, const uint8_t secret[JOIN_SECRET_BYTES]);
