@@ -5,26 +5,61 @@
 # The inventory has the groups holdfast_nodes, holdfast_mounts and holdfast_gateways. A gateway serves HTTPS under its
 # inventory name; run `holdfast gateway add-user NAME` on it for a password.
 #
+# `--limit HOST` adds or reinstalls one host. The nodes are examined even if they are outside the limit.
+#
 # Tasks that see a join token or a password have no_log. The rescue task shows only their error messages.
-- name: Create the cluster
-  hosts: holdfast_nodes
+- name: Find or create the cluster
+  hosts: holdfast_nodes:holdfast_mounts:holdfast_gateways
   become: true
   gather_facts: false
-  any_errors_fatal: true  # An unreachable node may have the cluster, and a second cluster would grant the same locks.
+  any_errors_fatal: true
+  environment: &environment
+    PATH: /usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin  # The sudo of some systems omits /usr/local.
+  vars:
+    examined: "{{ node_states.results | selectattr('stdout', 'defined') | list }}"
+    members: "{{ examined | selectattr('stdout', 'eq', 'member') | map(attribute='item') | list }}"
+    blank: "{{ examined | selectattr('stdout', 'eq', 'blank') | map(attribute='item') | list }}"
+    creating: "{{ examined | selectattr('stdout', 'eq', 'creating') | map(attribute='item') | list }}"
+    first_node: "{{ groups.holdfast_nodes[0] }}"
   tasks:
-    - name: Look for a node
-      ansible.builtin.stat:
-        path: /etc/holdfast/tls/renewal.json
-      register: node_state
+    - name: Examine every node
+      ansible.builtin.shell: |
+        cd /etc/holdfast 2>/dev/null || { echo blank; exit; }
+        if [ -e tls/renewal.json ] && holdfast --tls /etc/holdfast/tls member list >/dev/null; then echo member
+        elif [ -e tls/renewal.json ] || [ -e tls-mount/renewal.json ]; then echo joined
+        elif [ -e ca/node-1 ] && [ -e tls/tls.key ]; then echo creating
+        elif [ -e tls/tls.crt ] || grep -qs '^ *member' node.conf; then echo joined
+        else echo blank
+        fi
+      delegate_to: "{{ item }}"
+      loop: "{{ groups.holdfast_nodes }}"
+      run_once: true
+      ignore_unreachable: true
+      check_mode: false
+      changed_when: false
+      register: node_states
+
+    # A second cluster would grant the same locks. Only the first node may create one, so concurrent runs agree.
+    - name: Refuse to create a cluster if one may exist
+      ansible.builtin.assert:
+        that:
+          - groups.holdfast_nodes[1:] | difference(blank) | length == 0
+          - first_node in blank + creating
+          - first_node in ansible_play_hosts
+        fail_msg: >-
+          No node responds as a member of a cluster. A new cluster is created only on {{ first_node }}, and only if
+          all nodes are reachable and have never joined one, which is true of: {{ blank | join(', ') or 'none' }}.
+          Start the other nodes, or include {{ first_node }} in the limit.
+        quiet: true
+      run_once: true
+      when: members | length == 0
 
     - name: Choose the node that issues the join tokens
       ansible.builtin.set_fact:
-        holdfast_inviter: >-
-          {{ groups.holdfast_nodes | map('extract', hostvars) | selectattr('node_state.stat.exists')
-             | map(attribute='inventory_hostname') | first | default(groups.holdfast_nodes[0]) }}
+        holdfast_inviter: "{{ (members + [first_node])[0] }}"
 
-    - name: Create the cluster if no node has one
-      when: inventory_hostname == holdfast_inviter and not node_state.stat.exists
+    - name: Create the cluster
+      when: members | length == 0 and inventory_hostname == first_node and not ansible_check_mode
       block:
         - name: Run holdfast cluster create
           ansible.builtin.command: holdfast cluster create --for 1s --json  # Its own tokens are not needed.
@@ -41,20 +76,59 @@
   become: true
   gather_facts: false
   serial: 1
-  vars: {invitation: [node], directory: tls}
+  environment: *environment
+  vars: {invitation: [node], directory: tls, identity: mount}
   tasks: &join
-    - name: Look for the last file that a join writes
-      ansible.builtin.stat:
-        path: /etc/holdfast/{{ directory }}/renewal.json
+    # The output has the state, the session of the host's mount, its name and its addresses, one on each line.
+    - name: Check whether the host has to join
+      ansible.builtin.shell: |
+        if [ ! -e /etc/holdfast/tls-{{ identity }}/tls.key ]; then echo new
+        elif [ ! -e /etc/holdfast/{{ directory }}/renewal.json ]; then echo incomplete
+        else
+            case $(holdfast doctor --json) in
+            *'has the identity {{ identity }}/'*) echo new ;;
+            *'"not-enabled"'*) echo incomplete ;;
+            *) echo joined ;;
+            esac
+        fi
+        timeout 5 grep -s ' own=yes ' /locks/.holdfast/sessions | cut -d ' ' -f 1 | grep . || echo session=none
+        uname -n
+        hostname -I 2>/dev/null | tr ' ' '\n'
+      check_mode: false
       register: join_state
+      changed_when: ansible_check_mode and join_state.stdout_lines[0] != 'joined'
 
     - name: Join the cluster
-      when: not join_state.stat.exists
+      when: join_state.stdout_lines[0] != 'joined' and not ansible_check_mode
       block:
+        # A reinstalled host has lost its key. A name that another host still uses is not revoked.
+        - name: Remove the host's earlier installation from the cluster
+          ansible.builtin.command:
+            argv: "{{ ['sh', '-es', identity] + join_state.stdout_lines[1:] }}"
+            stdin: |
+              name=$1/$3 own=$2 host=$3
+              shift 2
+              holdfast cert list | awk -v n="$name" '$1 == n && !/revoked/ { found = 1 } END { exit !found }' || exit 0
+              for _ in $(seq 60); do
+                  sessions=$(cat /locks/.holdfast/sessions)
+                  echo "$sessions" | grep -F " host=$host " | grep -qv -e lapsed=yes -e "^$own " || { is_gone=1; break; }
+                  sleep 1
+              done
+              [ "$is_gone" ] || { echo "$name is in use: stop the host or mount that has this name" >&2; exit 1; }
+              for address; do
+                  id=$(holdfast member list | awk -v a="$address" 'index($0, " " a ":") || index($0, "[" a "]") { print $1 }')
+                  [ -z "$id" ] || [ "${name%/*}" != mount ] || holdfast member remove "$id"
+              done
+              holdfast cert revoke "$name"
+          delegate_to: "{{ holdfast_inviter }}"
+          when: join_state.stdout_lines[0] == 'new'
+          register: removed
+          changed_when: removed.stdout != ''
+
         - name: Create a join token for this host
           ansible.builtin.command:
             argv: "{{ ['holdfast', 'cluster', 'invite'] + invitation + ['--uses', '1', '--for', '10m', '--json'] }}"
-          delegate_to: "{{ hostvars[groups.holdfast_nodes[0]].holdfast_inviter }}"
+          delegate_to: "{{ holdfast_inviter }}"
           register: invited
           changed_when: true
           no_log: true
@@ -69,7 +143,7 @@
 
         - name: Revoke the join token
           ansible.builtin.command: holdfast cluster invite --revoke {{ (invited.stdout | from_json).invitations[0].id }}
-          delegate_to: "{{ hostvars[groups.holdfast_nodes[0]].holdfast_inviter }}"
+          delegate_to: "{{ holdfast_inviter }}"
           changed_when: true
       rescue:
         - name: Show the error
@@ -81,7 +155,8 @@
   become: true
   gather_facts: false
   serial: 50  # A node has at most 64 valid join tokens.
-  vars: {invitation: [mount], directory: tls-mount}
+  environment: *environment
+  vars: {invitation: [mount], directory: tls-mount, identity: mount}
   tasks: *join
 
 - name: Join the gateways
@@ -89,5 +164,6 @@
   become: true
   gather_facts: false
   serial: 50
-  vars: {invitation: [gateway, "{{ inventory_hostname }}"], directory: tls-gateway}
+  environment: *environment
+  vars: {invitation: [gateway, "{{ inventory_hostname }}"], directory: tls-gateway, identity: gateway}
   tasks: *join
