@@ -74,6 +74,9 @@ struct cert_client {
 void cert_client_init(struct cert_client *c, struct cli *cli, const char *dir, json_t *unreachable);
 void cert_client_deinit(struct cert_client *c);
 
+/* Add the members that the mount on /locks knows.  It follows a replacement of all nodes at once. */
+void cert_client_ask_mount(struct cert_client *c);
+
 /* Send a request concurrently to all nodes, or to the node at `only` unless that is NULL.  Members
  * that the responses name are added to c->nodes.
  * Return: an object that maps addresses to successful responses. */

@@ -199,7 +199,9 @@ static int renew_remotely(struct renewal_job *j)
         return fail_locked_out(j, EXIT_REFUSED, "the certificate has expired");
     size_t n_known = json_object_size(j->client.nodes);
     json_t *responses = cert_request(&j->client, NULL, "check", j->generation);
-    if (json_object_size(j->client.nodes) > n_known) { /* The responses named other members. */
+    if (json_object_size(responses) == 0)
+        cert_client_ask_mount(&j->client);
+    if (json_object_size(j->client.nodes) > n_known) { /* There are other members. */
         json_decref(responses);
         responses = cert_request(&j->client, NULL, "check", j->generation);
     }

@@ -1,4 +1,5 @@
 /* Sends Admin.CERTIFICATES requests to individual nodes. */
+#include "tools/cli/core/probe.h"
 #include "tools/cli/setup/cert/cert.h"
 #include "tools/cli/setup/cert/cert_origin.h"
 
@@ -89,6 +90,20 @@ void cert_client_init(struct cert_client *c, struct cli *cli, const char *dir, j
     char *mounted = cli_cluster_of(cli->mount != NULL ? cli->mount : HOST_MOUNT_POINT);
     add_list(c, mounted);
     free(mounted);
+}
+
+void cert_client_ask_mount(struct cert_client *c)
+{
+    char *text = NULL;
+    if (c->cli->cluster == NULL && probe_finish(probe_file(HOST_MOUNT_POINT "/.holdfast/members"),
+                                                &text, NULL) == PROBE_FINE) {
+        for (char *rest = text; rest != NULL;) {
+            char *value = strsep(&rest, " \n");
+            if (strcmp(strsep(&value, "="), "client") == 0)
+                add_list(c, value);
+        }
+    }
+    free(text);
 }
 
 void cert_client_deinit(struct cert_client *c)
