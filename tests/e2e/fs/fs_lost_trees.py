@@ -110,11 +110,14 @@ def check_trees(event, options, cause, first_seed):
 
 
 def check_next_holders(race, trees, cause):
-    realtime(race.mounts[0].daemon())
+    realtime(race.mounts[0].daemon(), race.mounts[0].process.pid)  # The next daemon inherits the supervisor's.
     takers = [race.queue(tree.take_over) for tree in trees if not tree.is_leftover]
     cause()
-    for taker in takers:
-        taker.returned()
+    try:
+        for taker in takers:
+            taker.returned()
+    except AssertionError as error:
+        raise AssertionError(f"{error}\n{race.mounts[0].process.text()[-6000:]}") from None
 
 
 def test_partition_stops_the_job_before_the_next_grant():
