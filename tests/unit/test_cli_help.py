@@ -47,6 +47,22 @@ class Help(unittest.TestCase):
         self.assertIn("\n  acquire PATH", run("acquier", "--help", "--wiat").stdout)
         self.assertEqual(run("acquire", "-h", "--ttl", "x").returncode, 0)
 
+    def test_version_is_also_a_command(self):
+        self.assertEqual(run("version").stdout, run("--version").stdout)
+
+    def test_commands_of_other_tools_lead_to_the_right_command(self):
+        for typed, meant in (("leave", "cluster leave"), ("node list", "member list"), ("cluster status", "status"),
+                             ("cert ls", "list"), ("snapshot restore", "backup restore")):
+            self.assertRegex(run(*typed.split()).stderr, f"did you mean '(holdfast )?{meant}'")
+
+    def test_mistyped_cert_verb_creates_no_ca(self):
+        with tempfile.TemporaryDirectory() as directory:
+            for word in ("revok", "revokee", "rveoke", "remove", "renwe", "./revok", "ca", "remote", "dist"):
+                done = subprocess.run([os.path.abspath(HOLDFAST), "cert", word, "mount/web1"], cwd=directory,
+                                      capture_output=True, timeout=60, check=False)
+                self.assertEqual(done.returncode, 0 if word in ("./revok", "ca", "remote", "dist") else 2, word)
+            self.assertEqual(sorted(os.listdir(directory)), ["ca", "dist", "remote", "revok"])
+
     def test_did_you_mean(self):
         for typed, wanted in {
             "lock": "'acquire'.*'run'", "unlock": "'release'", "sttus": "'status'", "relase x": "'release'",

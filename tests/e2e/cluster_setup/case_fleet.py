@@ -2,6 +2,8 @@
 """Setup commands can be repeated, and hosts join, are cloned, leave and vanish without an administrator."""
 # seconds: 45
 # sanitized: no
+import re
+
 from advice import Operator
 from cluster import check, equal, run_case, wait_for
 from machines import Machines
@@ -91,6 +93,29 @@ def host_leaves_only_without_locks(op):
     equal(states(op, "mount/web-1"), ["current", "revoked"], "the keys of the reused name")
 
 
+def leave_covers_a_second_mount(op):
+    op.type("web", "mkdir /second && mount.holdfast a:7100 /second -o tls=/etc/holdfast/tls-mount")
+    op.type("web", f"flock /second/job {LEAVE}", 1)
+    op.type("web", "mountpoint /locks && mountpoint /second")
+    op.type("web", f"{LEAVE} && ! mountpoint /second")
+
+
+def damaged_tokens_get_a_warning(op):
+    good = op.type("web", "tail -n 1 /tokens").strip()
+    typo = good[:-1] + ("1" if good[-1] == "0" else "0")
+    op.machines["web"].write("/damaged", f"{good[:-3]}\n# a comment\n{typo}\nTOKEN-OF-NODE-3\n{good},\n")
+    output = op.type("web", "holdfast cluster join /damaged --name web-1")
+    equal(re.findall(r"warning: .* line (\d+) of /damaged", output), ["1", "3", "4"], "the reported lines")
+
+
+def token_readmits_a_name_unless_it_was_revoked_last(op):
+    op.type("a", "holdfast cert revoke mount/clone")
+    join = op.invite("mount")
+    op.type("clone", f"{LEAVE} && {join} && {LEAVE} && {join} && {LEAVE}")
+    op.type("a", "holdfast cert revoke mount/clone")
+    op.refused("clone", join, 1, "removed or revoked")
+
+
 def gateway_keeps_its_options_and_leaves_alone(op):
     op.machines["web"].write("/etc/holdfast/gateway.conf", "listen 127.0.0.1:9090\n")
     join = op.invite("gateway")
@@ -148,8 +173,11 @@ def main(t):
         joins_work_while_the_first_node_is_down(op, repeated_setup_changes_nothing(op))
         clone_gets_its_own_identity(op)
         host_leaves_only_without_locks(op)
+        leave_covers_a_second_mount(op)
+        damaged_tokens_get_a_warning(op)
         gateway_keeps_its_options_and_leaves_alone(op)
         only_vanished_hosts_are_revoked(op)
+        token_readmits_a_name_unless_it_was_revoked_last(op)
         restore_lists_lost_nodes_and_protects_secrets(op)
 
 

@@ -12,7 +12,7 @@ TERRAFORM = "terraform=1.11"  # The oldest version that the modules in packaging
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
 
 
-def install(package: str) -> str:
+def install(package: str, *dependencies: str) -> str:
     """Install a package of conda-forge into build-programs/, unless it is there, and return its prefix."""
     prefix = os.path.join(ROOT, "build-programs", package.partition("=")[0])
     os.makedirs(os.path.dirname(prefix), exist_ok=True)
@@ -21,7 +21,7 @@ def install(package: str) -> str:
         if not os.path.exists(f"{prefix}/complete"):
             shutil.rmtree(prefix, ignore_errors=True)
             argv = ["micromamba", "create", "--yes", "--quiet", "--prefix", prefix, "--override-channels",
-                    "--channel", "conda-forge", package]
+                    "--channel", "conda-forge", package, *dependencies]
             done = subprocess.run(online(argv), text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                                   stderr=subprocess.STDOUT, timeout=DOWNLOAD_LIMIT_S, check=False)
             assert done.returncode == 0, f"cannot install {package} from conda-forge: {done.stdout.strip()[-500:]}"
