@@ -94,10 +94,10 @@ def run_playbook(t, ansible, groups, *options, succeeds=True):
     ssh.write_text(SSH)
     ssh.chmod(0o755)
     env = {"PATH": os.environ["PATH"], "HOME": t.directory, "LC_ALL": "C.UTF-8", "ANSIBLE_SSH_EXECUTABLE": str(ssh),
-           "ANSIBLE_PIPELINING": "true"}
-    done = subprocess.run([ansible, "-i", inventory, *options, PACKAGING / "automation/playbook.yml"], env=env, text=True,
+           "ANSIBLE_PIPELINING": "true", "ANSIBLE_WORKER_SHUTDOWN_POLL_COUNT": "50"}  # See automation.md.
+    done = subprocess.run([ansible, "-i", inventory, *options, PACKAGING / "automation/playbook.yml"], env=env,
                           stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=900,
-                          check=False)
+                          text=True, check=False)
     check("PLAY RECAP" in done.stdout and (done.returncode == 0) == succeeds,
           f"the playbook exits with {done.returncode}:\n{done.stdout[-4000:]}")
     return done.stdout
