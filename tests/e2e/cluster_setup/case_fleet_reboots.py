@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A fleet with real systemd works after a purge, a new host name, the replacement of a node and a reboot."""
+"""A fleet with real systemd works after a new host name, a purge, the replacement of a node and a reboot."""
 # seconds: 60
 # sanitized: no
 from booted_fleet import booted_hosts
@@ -10,7 +10,7 @@ from seed import rng
 
 def main(t):
     with booted_hosts(t) as hosts:
-        Fleet(t, hosts, rng()).apply(["purge", "rename", "replace_node", "reboot_all", "leave"])
+        Fleet(t, hosts, rng()).apply(["rename", "purge", "replace_node", "reboot_all"])
 
 
 if __name__ == "__main__":

@@ -14,6 +14,8 @@ PACKAGING = Path(__file__).resolve().parents[3] / "packaging"
 NAMES = ("a", "b", "c", "d", "e", "probe")
 # Everything that a joined host has, and a newly installed one lacks.
 STATE = ("etc/holdfast", "var/lib/holdfast", "etc/systemd/system/*.wants")
+# These would cost most of the time of each boot and each `systemctl enable`.
+UNNEEDED = "/etc/init.d/* /lib/systemd/system-generators/* /lib/systemd/system/{timers,multi-user}.target.wants/*"
 SSH = """#!/bin/bash
 pid=$(cat "$(dirname "$0")/${@: -2:1}.pid") || exit 255
 exec nsenter --target "$pid" --mount --uts --ipc --net --pid --cgroup env -i HOME=/root bash -c "${@: -1}"
@@ -25,7 +27,7 @@ class Host(Booted):
 
     def __init__(self, t, name):
         hosts = "".join(f"10.99.0.{number} {each}\n" for number, each in enumerate(NAMES, 1))
-        super().__init__(t, f"rm -rf /etc/init.d/*; echo '{hosts}127.0.0.1 localhost' >/etc/hosts; "
+        super().__init__(t, f"rm -rf {UNNEEDED}; echo '{hosts}127.0.0.1 localhost' >/etc/hosts; "
                             f"echo {uuid.uuid4().hex} >/etc/machine-id", name=name)
         self.pid_file = Path(t.directory, name + ".pid")
 
@@ -91,6 +93,7 @@ def run_playbook(t, ansible, groups, *options, succeeds=True):
     for group in ("nodes", "mounts", "gateways"):
         lines += [f"[holdfast_{group}]", *(host.name for host in groups.get(group, ()))]
     inventory.write_text("\n".join(lines) + "\n")
+    Path(t.directory, ".ansible.cfg").write_text("[defaults]\ninternal_poll_interval = 0.02\n")
     ssh.write_text(SSH)
     ssh.chmod(0o755)
     env = {"PATH": os.environ["PATH"], "HOME": t.directory, "LC_ALL": "C.UTF-8", "ANSIBLE_SSH_EXECUTABLE": str(ssh),

@@ -130,6 +130,23 @@ static int start_mount(void)
     return code;
 }
 
+/* Return true if the mount's service has outlived a purge under another name, which it cannot change. */
+static bool runs_under_old_name(void)
+{
+    struct identity own;
+    char *status = NULL;
+    if (!host_is_mounted() || service_pid(SERVICE_MOUNT) == 0 ||
+        !host_identity_read(HOST_MOUNT_TLS, &own))
+        return false;
+    (void)probe_finish(probe_file(HOST_MOUNT_POINT "/.holdfast/status"), &status, NULL);
+    char *line = xasprintf("host=%s\n", own.name);
+    bool differs =
+        status != NULL && strstr(status, "host=") != NULL && strstr(status, line) == NULL;
+    free(line);
+    free(status);
+    return differs;
+}
+
 /* Make a mount that outlived a purge, or that was started manually, return after a reboot. */
 static int adopt_running_mount(bool may_have_new_key)
 {
@@ -157,6 +174,8 @@ int host_mount(const char *source)
     }
     if (code == EXIT_DONE)
         code = host_make_dir(HOST_MOUNT_POINT, 0755);
+    if (code == EXIT_DONE && source != NULL && runs_under_old_name())
+        code = host_unmount_idle("give the mount its new name");
     if (code != EXIT_DONE)
         return code;
     return host_is_mounted() ? adopt_running_mount(source != NULL) : start_mount();
