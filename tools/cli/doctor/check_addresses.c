@@ -12,7 +12,11 @@ void doctor_add_start(struct doctor *d,
                       const char *source,
                       const char *tls)
 {
-    char *tried = known_members_extend(tls, source);
+    /* The known members make up for replaced nodes, but not for a list that was always too short. */
+    struct known_members known = known_members_read(tls);
+    bool is_short = strchr(source, ',') == NULL && !address_list_has(known.former, source);
+    char *tried = is_short ? xstrdup(source) : known_members_extend(tls, source);
+    known_members_deinit(&known);
     (void)json_array_append_new(d->starts,
                                 json_pack("{s:s, s:s, s:s?, s:s, s:s}", "finding", word, "subject",
                                           subject, "file", file, "source", source, "tried", tried));
