@@ -94,6 +94,8 @@
  * tokens. Larger numbers (after the year 2255) are not exact in JSON. */
 #define LOCK_TOKEN_EPOCH_LIMIT (UINT64_C(1) << 53)
 
+#define HISTORY_FIND_BYTES_MAX 256u /* Of Query.find; a longer search finds nothing. */
+
 /* Defaults and maxima of the limits on a node's history. */
 #define HISTORY_AGE_MS     (UINT64_C(30) * 86400 * 1000)
 #define HISTORY_AGE_MS_MAX (UINT64_C(3650) * 86400 * 1000)
@@ -316,6 +318,8 @@ enum lock_job_type {
     LOCK_JOB_NONE = 0,
     LOCK_JOB_ON_DEMAND = 1,
     LOCK_JOB_SCHEDULED = 2, /* The job has a minimum hold time, so it is expected to recur. */
+    /* In a command with an outcome: LOCK_OUTCOME_STOPPED.  Level 9 rejects numbers above 2. */
+    LOCK_JOB_STOPPED = 1,
 };
 
 /* The result of a job.  The numbers are part of the wire protocol. */
@@ -324,6 +328,9 @@ enum lock_outcome {
     LOCK_OUTCOME_SUCCEEDED = 1,
     LOCK_OUTCOME_FAILED = 2,
     LOCK_OUTCOME_EXITED = 256, /* Plus the command's exit status. */
+    /* A flag: the job was told to stop, so its exit status is no failure.  Messages have it in another
+     * field, which version 0.6.0 ignores. */
+    LOCK_OUTCOME_STOPPED = 1 << 16,
 };
 
 /* A RENEW that changes which process relies on a lease.  The numbers are part of the wire protocol. */
@@ -345,11 +352,16 @@ enum lock_ending {
     LOCK_ENDING_UNKNOWN = 6,  /* The hold ended in a gap of the history. */
 };
 
+static inline bool lock_job_succeeded(uint32_t outcome)
+{
+    return outcome == LOCK_OUTCOME_SUCCEEDED || outcome == LOCK_OUTCOME_EXITED;
+}
+
 /* Return true if a job failed or, without an outcome, if its holder lost the lock. */
 static inline bool lock_hold_failed(uint32_t ending, uint32_t outcome)
 {
     if (outcome != LOCK_OUTCOME_UNKNOWN)
-        return outcome != LOCK_OUTCOME_SUCCEEDED && outcome != LOCK_OUTCOME_EXITED;
+        return !lock_job_succeeded(outcome) && (outcome & LOCK_OUTCOME_STOPPED) == 0;
     return ending == LOCK_ENDING_EXPIRED || ending == LOCK_ENDING_BROKEN;
 }
 

@@ -8,7 +8,6 @@
 
 #include <uthash.h>
 
-#define LONG_NS (10 * NS_PER_S)
 /* A lease that merely expired is long only well beyond the usual TTLs. */
 #define LONG_LOST_NS (600 * NS_PER_S)
 
@@ -121,6 +120,7 @@ void counts_write(struct history_db *d)
     for (struct hold_count *c = d->counts; c != NULL; c = c->hh.next) {
         struct bytes path = bytes_of(c->key + 1, c->hh.keylen - 1);
         struct bytes modes = bytes_of(c->modes.data, c->modes.size);
+        bool are_holds = c->key[0] != HF__SHARE__SHARE_ALL;
         if (c->n == 0)
             continue;
         (void)DB_RUN(d,
@@ -129,8 +129,8 @@ void counts_write(struct history_db *d)
                      " start = min(start, ?5), stop = ?6, holds = holds + ?7, failed = failed + ?8,"
                      " waited = waited + ?9, held = held + ?10, modes = ?11",
                      BLOB(path), {HF__GAP__REASON__COUNTED}, {c->key[0]}, {d->counts_period},
-                     {c->start_ns}, {c->end_ns}, {c->n}, {c->n_failed}, {c->waited_us},
-                     {c->held_us}, BLOB(modes));
+                     {c->start_ns}, {c->end_ns}, {are_holds ? c->n : 0}, {c->n_failed},
+                     {c->waited_us}, {are_holds ? c->held_us : 0}, BLOB(modes));
         c->n = c->n_failed = c->waited_us = c->held_us = 0;
         retention_on_write(d);
     }

@@ -2,6 +2,7 @@
 #include "raftstore/history/internal.h"
 
 #include "raftstore/base/log.h"
+#include "raftstore/store/store_files.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -38,6 +39,14 @@ static const char schema[] =
     "CREATE TRIGGER gap_removed AFTER DELETE ON gaps BEGIN UPDATE usage SET bytes ="
     "  bytes - 100 - 2 * length(old.path) WHERE share = 0; END;"
     "PRAGMA user_version = 1;";
+
+/* These additions keep the file usable for version 0.6.0.  `stale_jobs` is described in jobs.c. */
+static const char additions[] = "INSERT OR IGNORE INTO usage VALUES (6, 0);"
+                                "CREATE TEMP TABLE stale_jobs(path PRIMARY KEY);"
+                                "CREATE TEMP TRIGGER job_removed AFTER DELETE ON jobs BEGIN"
+                                "  DELETE FROM stale_jobs WHERE path = old.path;"
+                                "  DELETE FROM holds WHERE path = old.path AND +share = 6; END;";
+static_assert(SHARE_KEPT == 6, "statements have this number");
 
 static void check(struct history_db *d, int rc)
 {
@@ -144,6 +153,7 @@ static bool open_file(struct history_db *d)
     }
     if (format > FORMAT) /* Keep the file for the version that wrote it. */
         check(d, SQLITE_CANTOPEN);
+    exec(d, additions);
     sqlite3_stmt *s =
         DB_QUERY(d, "SELECT log_index, stamp FROM position WHERE incarnation = ?", {incarnation});
     if (db_row(d, s))
@@ -151,7 +161,7 @@ static bool open_file(struct history_db *d)
     else
         check(d, SQLITE_CORRUPT);
     recorder_load(d);
-    d->jobs_changed = true;
+    jobs_invalidate(d);
     return db_end(d);
 }
 
@@ -204,4 +214,48 @@ void db_close(struct history_db *d)
     d->error = SQLITE_OK;
     recorder_clear(d);
     counts_clear(d);
+    buf_deinit(&d->segments);
+}
+
+static int copy_file(const char *from, const char *to, const char *name)
+{
+    uv_fs_t request;
+    char *source = files_path(from, name), *target = files_path(to, name);
+    int error = uv_fs_copyfile(NULL, &request, source, target, UV_FS_COPYFILE_FICLONE, NULL);
+    uv_fs_req_cleanup(&request);
+    free(source);
+    free(target);
+    return error;
+}
+
+void history_inherit(const char *from, const char *to, uint64_t incarnation, uint64_t index)
+{
+    int error = copy_file(from, to, "history.db");
+    if (error == UV_ENOENT || error == UV_ENOTDIR)
+        return;
+    struct history_db *d = xcalloc(1, sizeof *d);
+    d->config.directory = to;
+    d->path = files_path(to, "history.db");
+    if (error == 0)
+        error = copy_file(from, to, "history.db-wal");
+    bool is_copied = (error == 0 || error == UV_ENOENT) && retention_has_room(d);
+    sql_configure();
+    check(d, is_copied ? sqlite3_open_v2(d->path, &d->sqlite, SQLITE_OPEN_READWRITE, NULL)
+                       : SQLITE_IOERR);
+    configure(d);
+    /* A file that is ahead of the log keeps its incarnation, and the node discards it. */
+    (void)DB_RUN(d, "UPDATE position SET incarnation = ? WHERE log_index <= ?",
+                 {incarnation & INT64_MAX}, {index});
+    int rc = d->error;
+    char *message = NULL;
+    db_close(d);
+    if (rc != SQLITE_OK) {
+        LOG_WARN("cannot copy the history, so the new cluster starts without one",
+                 "directory=%s why=%s", log_quote(bytes_str(from)),
+                 log_quote(bytes_str(sqlite3_errstr(rc))));
+        (void)files_remove_database(d->path, &message); /* Otherwise, the node removes it. */
+    }
+    free(message);
+    free(d->path);
+    free(d);
 }

@@ -50,6 +50,7 @@ struct history_task *history_task_new(enum history_task_type type, const Hf__Que
         t->query = *query;
         t->query.path = pack_binary(arena_copy(&t->arena, pack_bytes(query->path)));
         t->query.credentials = pack_binary(arena_copy(&t->arena, pack_bytes(query->credentials)));
+        t->query.find = pack_binary(arena_copy(&t->arena, pack_bytes(query->find)));
     }
     return t;
 }
@@ -97,7 +98,9 @@ static bool try_task(struct history *h, struct history_task *t)
     bool writes = t->type == HISTORY_WRITE || t->type == HISTORY_IMPORT;
     if ((writes && !retention_has_room(d)) || !db_begin(d))
         return false;
-    d->wall_offset_ns = (int64_t)(clock_wall_ns(clock_system()) - t->now_ns);
+    uint64_t wall_ns = t->query.now_ns != 0 ? t->query.now_ns : clock_wall_ns(clock_system());
+    d->wall_offset_ns = (int64_t)(wall_ns - t->now_ns);
+    d->segments.size = 0;
     if (t->type == HISTORY_WRITE)
         recorder_write(d, t);
     else if (t->type == HISTORY_IMPORT)
@@ -110,7 +113,8 @@ static bool try_task(struct history *h, struct history_task *t)
         search_run(d, t);
     if (writes)
         retention_enforce(d, t->now_ns);
-    if (writes && d->jobs_changed)
+    /* Every page of an import would make the report read all runs again. */
+    if (writes && d->jobs_changed && t->now_ns >= d->import_end_ns)
         jobs_report(d, t);
     t->status.size_bytes = db_used_bytes(d);
     return db_end(d);

@@ -41,7 +41,7 @@ struct history_job {
     struct bytes label; /* From history_add_label(), so that the loop need not escape the path. */
     uint64_t unfinished_token; /* The latest run, if it has neither a result nor an end. */
     uint64_t start_ns, success_ns, failure_ns;
-    uint64_t interval_ns; /* The longest recent time between two scheduled runs; 0 = unknown. */
+    uint64_t interval_ns; /* See jobs.c; 0 = unknown. */
 };
 
 /* The state of the history after the last completed task. */
@@ -68,8 +68,8 @@ struct history_task {
     struct arena arena;
     Hf__Query query;
     Hf__History *page;
-    struct buf records;                  /* SEARCH: the present holds, from history_append(). */
-    bool is_truncated;                   /* SEARCH: `records` lacks some present holds. */
+    struct buf records; /* SEARCH: present holds and waits, from history_append(). */
+    bool is_truncated;  /* SEARCH: `records` lacks some present holds. */
     struct history_position after, last; /* The range of the log that the task follows or stores. */
     uint64_t now_ns;                     /* Cluster time. */
     struct history_status status;
@@ -85,6 +85,10 @@ struct history_task {
 
 /* Start the thread.  This does no I/O.  Return: 0 or a negative errno. */
 int history_start(uv_loop_t *loop, const struct history_config *config, struct history **ret);
+
+/* Copy the history of the data directory `from` into a new one that continues its log after `index`.
+ * A failure is only logged. */
+void history_inherit(const char *from, const char *to, uint64_t incarnation, uint64_t index);
 
 /* Store what is queued and free the history, without further callbacks.  A thread that hangs on its
  * disk is abandoned after two seconds.  NULL is accepted. */
@@ -127,5 +131,8 @@ void history_add_label(struct buf *out, struct bytes path);
 /* Return true if the RECORD_MODES `modes` let a user read the hold.  Directories at and below the
  * queried `path` must also be readable, because the response lists their entries. */
 bool history_modes_allow(struct bytes modes, struct bytes credentials, struct bytes path);
+
+/* Return true if the record's texts contain each blank-separated word, ignoring the case of ASCII letters. */
+bool history_record_has_words(const Hf__HoldRecord *m, struct bytes words);
 
 #endif

@@ -8,9 +8,15 @@
 
 #include <sys/param.h>
 
-#define SHARES         (HF__SHARE__SHARE_FREQUENT + 1)
+#define SHARES (HF__SHARE__SHARE_FREQUENT + 1)
+/* In holds.share: a run beyond the history's limits that a job's metrics need.  Searches omit it. */
+#define SHARE_KEPT     SHARES
+#define LONG_NS        (10 * NS_PER_S) /* A hold of this duration is long. */
 #define NAME_SLOTS     4096u
-#define STATEMENTS_MAX 64u
+#define STATEMENTS_MAX 96u
+
+/* Rows of `gaps` with the reason COUNTED and the share ALL are no gaps.  They sum up abandoned waits. */
+#define IS_REAL_GAP " (reason != 1 OR share != 0)"
 
 /* An element of a batch.  The record's texts follow it.  A record with token 0 announces that the
  * wall clock showed `end_ns` at the cluster time `start_ns`. */
@@ -48,7 +54,9 @@ struct history_db {
     unsigned n_writes;
     uint64_t n_gaps;
     bool jobs_changed;
-    int64_t wall_offset_ns; /* Used only if the log has announced no wall-clock time. */
+    uint64_t import_end_ns; /* Cluster time until which further pages of an import are expected. */
+    int64_t wall_offset_ns; /* The clock of this node or of the client, minus the cluster time. */
+    struct buf segments;    /* wall_clock.c: empty until the task needs them. */
 };
 
 /* database.c */
@@ -128,6 +136,19 @@ bool retention_has_room(const struct history_db *d);
 void search_run(struct history_db *d, struct history_task *task);
 void search_next_gap(struct history_db *d, Hf__Query *q);
 
+/* filter.c */
+
+#define THINNING_SLOTS 4096u
+
+/* The last listed record of each name, by a hash.  A collision only lists more records. */
+struct thinning {
+    const Hf__HoldRecord *last[THINNING_SLOTS];
+};
+
+/* Return true if the record passes the query's `jobs`, `find` and `step_ns`.  Records come newest first. */
+bool filter_accepts(const struct thinning *t, const Hf__Query *q, const Hf__HoldRecord *m);
+void filter_note_listed(struct thinning *t, const Hf__HoldRecord *m);
+
 /* ranking.c */
 
 /* The totals of one name. */
@@ -142,7 +163,8 @@ struct ranking {
     size_t n;
     struct name_totals *names; /* Owned, with their paths. */
     bool is_full;              /* The first `n_max` names are sorted, and others were dropped. */
-    struct name_totals after;  /* Only later names are ranked, unless `holds` is 0.  Owned. */
+    struct name_totals after;  /* Only later names are ranked, if `has_after` is set.  Owned. */
+    bool has_after;
 };
 
 void ranking_add(struct ranking *r, const struct name_totals *t);
@@ -154,7 +176,16 @@ void ranking_deinit(struct ranking *r);
 
 /* jobs.c */
 
+/* Call before a job's record is stored. */
 void jobs_update(struct history_db *d, const struct lock_record *r);
+/* Have jobs_report() derive the rows of all jobs from their runs again. */
+void jobs_invalidate(struct history_db *d);
+/* Move a record to SHARE_KEPT if a job needs it.  Return: false if it may be removed. */
+bool jobs_keep_run(struct history_db *d, uint64_t token);
+/* Forget the jobs that have been retired for the history's age. */
+void jobs_retire(struct history_db *d, uint64_t now_ns);
+/* Add the job's interval and alerts to the record of its latest run. */
+void jobs_describe(struct history_db *d, uint64_t now_ns, Hf__HoldRecord *m);
 /* Remove the jobs beyond HISTORY_JOBS_MAX. */
 void jobs_trim(struct history_db *d);
 /* Set the jobs of task->status. */
@@ -164,8 +195,9 @@ void jobs_report(struct history_db *d, struct history_task *task);
 
 void wall_clock_add(struct history_db *d, uint64_t stamp_ns, uint64_t wall_ns);
 uint64_t wall_clock_at(struct history_db *d, uint64_t stamp_ns);
-/* Return the cluster time at a wall-clock time; 0 if the cluster did not exist then. */
-uint64_t wall_clock_stamp(struct history_db *d, uint64_t wall_ns);
+/* Return the first cluster time at or after a wall-clock time, and the last one at or before it. */
+uint64_t wall_clock_first_stamp(struct history_db *d, uint64_t wall_ns);
+uint64_t wall_clock_last_stamp(struct history_db *d, uint64_t wall_ns);
 /* Set page->clocks for the period of the query. */
 void wall_clock_export(struct history_db *d, struct history_task *task);
 

@@ -4,6 +4,7 @@ history_lib = static_library(
   files(
     'admit.c',
     'database.c',
+    'filter.c',
     'history.c',
     'jobs.c',
     'ranking.c',
@@ -11,6 +12,7 @@ history_lib = static_library(
     'recorder.c',
     'retention.c',
     'search.c',
+    'summary.c',
     'wall_clock.c',
   ),
   dependencies: store_dep,

@@ -34,7 +34,7 @@ void ranking_sort(struct ranking *r)
 
 void ranking_add(struct ranking *r, const struct name_totals *t)
 {
-    if ((r->after.holds != 0 && rank_order(t, &r->after) <= 0) ||
+    if ((r->has_after && rank_order(t, &r->after) <= 0) ||
         (r->is_full && rank_order(t, &r->names[r->n_max - 1]) > 0))
         return;
     if (r->names == NULL)
@@ -49,6 +49,7 @@ void ranking_continue(struct ranking *r)
 {
     free_path(&r->after);
     r->after = r->names[--r->n];
+    r->has_after = true;
     r->is_full = false;
     truncate_names(r, 0);
 }

@@ -52,7 +52,9 @@ void record_to_message(const struct lock_record *r, Hf__HoldRecord *ret)
     ret->end_ns = r->end_ns;
     ret->waited_ns = r->waited_ns;
     ret->run_ms = r->run_ms;
-    ret->outcome = r->outcome;
+    ret->outcome = r->outcome & ~(uint32_t)LOCK_OUTCOME_STOPPED;
+    ret->is_stopped = ret->outcome != r->outcome;
+    ret->is_downgraded = r->is_downgraded;
     ret->pid = r->pid;
     ret->uid = r->uid;
     ret->limit = r->limit;
@@ -70,7 +72,8 @@ struct lock_record record_of_message(const Hf__HoldRecord *m)
         .end_ns = m->end_ns,
         .waited_ns = m->waited_ns,
         .run_ms = m->run_ms,
-        .outcome = m->outcome,
+        .outcome = m->outcome | (m->is_stopped ? LOCK_OUTCOME_STOPPED : 0),
+        .is_downgraded = m->is_downgraded,
         .pid = m->pid,
         .uid = m->uid,
         .limit = m->limit,
@@ -88,6 +91,9 @@ void record_inherit(struct lock_record *r, const struct lock_record *earlier)
 {
     r->start_ns = MAX(r->start_ns, earlier->start_ns); /* A rename starts a new record. */
     r->waited_ns = MAX(r->waited_ns, earlier->waited_ns);
+    r->is_downgraded |=
+        earlier->is_downgraded || (earlier->mode == LOCK_EXCLUSIVE && r->mode == LOCK_SHARED);
+    r->mode = r->is_downgraded ? LOCK_EXCLUSIVE : r->mode;
     if (r->texts[RECORD_HOST].size == 0)
         r->texts[RECORD_HOST] = earlier->texts[RECORD_HOST];
     if (earlier->outcome == LOCK_OUTCOME_UNKNOWN)
@@ -123,13 +129,13 @@ void record_store(struct history_db *d, const struct lock_record *r, Hf__Share s
     m.path.len = m.modes.len = 0; /* They have their own columns. */
     pack_add(&packed, &m.base);
     struct bytes body = bytes_of(packed.data, packed.size);
+    if (r->job != LOCK_JOB_NONE)
+        jobs_update(d, r);
     (void)DB_RUN(d, "REPLACE INTO holds VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", {r->token}, {share},
                  {r->start_ns}, {r->end_ns}, {r->ending == LOCK_ENDING_NONE},
                  {lock_hold_failed(r->ending, r->outcome)}, {r->waited_ns / NS_PER_US},
                  BLOB(r->texts[RECORD_PATH]), BLOB(r->texts[RECORD_MODES]), BLOB(body));
     buf_deinit(&packed);
-    if (r->job != LOCK_JOB_NONE)
-        jobs_update(d, r);
     retention_on_write(d);
 }
 

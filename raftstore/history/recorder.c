@@ -7,7 +7,8 @@
 
 #include <uthash.h>
 
-#define OPEN_MAX 65536u
+#define OPEN_MAX        65536u
+#define IMPORT_PAUSE_NS (10 * NS_PER_S) /* An import without a page for this long has failed. */
 
 struct open_hold {
     uint64_t token;
@@ -133,6 +134,8 @@ void recorder_write(struct history_db *d, const struct history_task *task)
             continue;
         if (item->record.token == 0)
             wall_clock_add(d, item->record.start_ns, item->record.end_ns);
+        else if (item->record.token == RECORD_TOKEN_WAIT)
+            counts_add(d, &item->record, HF__SHARE__SHARE_ALL);
         else
             add_record(d, &item->record);
     }
@@ -169,6 +172,9 @@ void recorder_import(struct history_db *d, struct history_task *task)
         wall_clock_add(d, page->clocks[i], page->clocks[i + 1]);
     for (size_t i = 0; i < page->n_records; i++)
         import_record(d, &task->arena, page->records[i]);
+    if (page->n_records > 0 || q->token != 0)
+        jobs_invalidate(d);
+    d->import_end_ns = page->cursor != 0 ? task->now_ns + IMPORT_PAUSE_NS : 0;
     if (page->cursor != 0)
         return;
     /* Only what the other node lacks as well remains a gap. */

@@ -27,19 +27,22 @@ static bool evict_rows(struct history_db *d, Hf__Share share, uint64_t before_ns
     uint64_t ids[EVICTED_ROWS], last_ns[SHARES] = {0};
     unsigned n = 0;
     bool is_gaps = share == HF__SHARE__SHARE_ALL;
-    sqlite3_stmt *s = DB_QUERY(
-        d,
-        is_gaps
-            ? "SELECT rowid, stop, share FROM gaps WHERE stop < ?1"
-              " AND NOT (reason = ?3 AND period = 0) ORDER BY stop"
-            : "SELECT token, stop, share FROM holds WHERE stop < ?1 AND share = ?2 ORDER BY stop",
-        {before_ns}, {share}, {HF__GAP__REASON__EVICTED});
+    sqlite3_stmt *s =
+        DB_QUERY(d,
+                 is_gaps ? "SELECT rowid, stop, share," IS_REAL_GAP " FROM gaps WHERE stop < ?1"
+                           " AND NOT (reason = ?3 AND period = 0) ORDER BY stop"
+                         : "SELECT token, stop, share, share != 6 FROM holds WHERE stop < ?1 AND "
+                           "share = ?2 ORDER BY stop",
+                 {before_ns}, {share}, {HF__GAP__REASON__EVICTED});
     while (n < EVICTED_ROWS && db_row(d, s)) {
         ids[n++] = sql_u64(s, 0);
-        last_ns[sql_u64(s, 2) % SHARES] = sql_u64(s, 1);
+        if (sql_u64(s, 3) != 0)
+            last_ns[sql_u64(s, 2) % SHARES] = sql_u64(s, 1);
     }
     (void)sqlite3_reset(s);
     for (unsigned i = 0; i < n; i++) {
+        if (share == HF__SHARE__SHARE_JOBS && jobs_keep_run(d, ids[i]))
+            continue;
         (void)DB_RUN(
             d, is_gaps ? "DELETE FROM gaps WHERE rowid = ?" : "DELETE FROM holds WHERE token = ?",
             {ids[i]});
@@ -84,9 +87,8 @@ void retention_enforce(struct history_db *d, uint64_t now_ns)
         while (evict_rows(d, share, before_ns))
             continue;
     }
-    /* A job may be monthly, so its metrics outlive its records. */
-    (void)DB_RUN(d, "DELETE FROM jobs WHERE start + 3 * interval < ?", {before_ns});
-    d->jobs_changed |= sqlite3_changes(d->sqlite) > 0;
+    if (now_ns >= d->import_end_ns)
+        jobs_retire(d, now_ns);
     make_room(d);
     /* Shrink the file after the limit was lowered. */
     if (DB_RUN(d, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size", {0}) >

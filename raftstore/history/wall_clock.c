@@ -2,10 +2,20 @@
  *
  * Cluster time pauses without a leader, and a node may apply an entry hours late, so the node's own
  * clock cannot date an entry.  Each leader logs its wall-clock time instead: at the start of its term,
- * and after its clock has jumped. */
+ * and after its clock has jumped.
+ *
+ * The true offset between the two times never decreases.  Where the logged one does, a leader's clock was
+ * wrong, and the leader that agrees best with the reader's clock counts as right. */
 #include "raftstore/history/internal.h"
 
-#define CLOCKS_MAX 4096u
+#define CLOCKS_MAX   4096u
+#define TOLERANCE_NS INT64_C(2000000000)
+
+/* A period of cluster time with one logged clock. */
+struct segment {
+    uint64_t first_ns, last_ns;
+    uint64_t offset_ns; /* Wall-clock time minus cluster time, modulo 2^64. */
+};
 
 void wall_clock_add(struct history_db *d, uint64_t stamp_ns, uint64_t wall_ns)
 {
@@ -14,31 +24,96 @@ void wall_clock_add(struct history_db *d, uint64_t stamp_ns, uint64_t wall_ns)
                  "DELETE FROM clocks WHERE stamp <="
                  " (SELECT stamp FROM clocks ORDER BY stamp DESC LIMIT 1 OFFSET ?)",
                  {CLOCKS_MAX});
+    d->segments.size = 0;
     d->jobs_changed = true;
+}
+
+/* Return true if two segments, in this order, show that time has run backwards. */
+static bool contradict(const struct segment *earlier, const struct segment *later)
+{
+    return (int64_t)(earlier->offset_ns - later->offset_ns) > TOLERANCE_NS;
+}
+
+static uint64_t distance_ns(uint64_t a, uint64_t b)
+{
+    return MIN(a - b, b - a);
+}
+
+/* Give each wrong segment the offset of the preceding right one, or else of the following one. */
+static void correct(struct segment *all, size_t n, uint64_t reader_offset_ns)
+{
+    const struct segment *trusted = all, *right = all;
+    for (const struct segment *s = all; s < all + n; s++) {
+        if (distance_ns(s->offset_ns, reader_offset_ns) <=
+            distance_ns(trusted->offset_ns, reader_offset_ns))
+            trusted = s;
+    }
+    for (const struct segment *s = trusted, *closest = trusted; s < all + n; s++) {
+        if (distance_ns(s->offset_ns, closest->offset_ns) <= TOLERANCE_NS)
+            trusted = s;
+    }
+    while (contradict(right, trusted))
+        right++;
+    for (struct segment *s = all; s < all + n; s++) {
+        if (contradict(right, s) || (s < trusted && contradict(s, trusted)))
+            s->offset_ns = right->offset_ns;
+        right = s;
+    }
+}
+
+/* Return the segments in order.  The first one starts at 0, and the last one never ends. */
+static const struct segment *segments(struct history_db *d, size_t *ret_n)
+{
+    if (d->segments.size == 0) {
+        struct segment s = {.offset_ns = (uint64_t)d->wall_offset_ns};
+        sqlite3_stmt *rows =
+            DB_QUERY(d, "SELECT stamp, wall - stamp FROM clocks ORDER BY stamp", {0});
+        if (db_row(d, rows)) {
+            /* A term can start at the stamp of the previous term's last command, which keeps its time. */
+            for (s.offset_ns = sql_u64(rows, 1); db_row(d, rows); s.offset_ns = sql_u64(rows, 1)) {
+                s.last_ns = sql_u64(rows, 0);
+                buf_add(&d->segments, &s, sizeof s);
+                s.first_ns = s.last_ns + 1;
+            }
+        }
+        s.last_ns = UINT64_MAX;
+        buf_add(&d->segments, &s, sizeof s);
+        correct((void *)d->segments.data, d->segments.size / sizeof s, (uint64_t)d->wall_offset_ns);
+    }
+    *ret_n = d->segments.size / sizeof(struct segment);
+    return (const void *)d->segments.data;
 }
 
 uint64_t wall_clock_at(struct history_db *d, uint64_t stamp_ns)
 {
-    /* A term can start at the stamp of the previous term's last command, which keeps its time. */
-    uint64_t offset = DB_RUN(d,
-                             "SELECT coalesce((SELECT wall - stamp FROM clocks WHERE stamp < ? "
-                             "ORDER BY stamp DESC LIMIT 1),"
-                             " (SELECT wall - stamp FROM clocks ORDER BY stamp LIMIT 1))",
-                             {stamp_ns});
-    return stamp_ns + (offset != 0 ? offset : (uint64_t)d->wall_offset_ns);
+    size_t n;
+    const struct segment *all = segments(d, &n);
+    while (all[n - 1].first_ns > stamp_ns)
+        n--;
+    return stamp_ns + all[n - 1].offset_ns;
 }
 
-uint64_t wall_clock_stamp(struct history_db *d, uint64_t wall_ns)
+/* Return the cluster time at which the segment's clock would show `wall_ns`; 0 if that is too early. */
+static uint64_t stamp_in(const struct segment *s, uint64_t wall_ns)
 {
-    sqlite3_stmt *s = DB_QUERY(d, "SELECT stamp, wall FROM clocks ORDER BY stamp DESC", {0});
-    uint64_t next_ns = UINT64_MAX;
-    while (db_row(d, s)) {
-        if (sql_u64(s, 1) <= wall_ns) /* An outage maps to the time at which the cluster resumed. */
-            return MIN(sql_u64(s, 0) + (wall_ns - sql_u64(s, 1)), next_ns);
-        next_ns = sql_u64(s, 0) + 1;
-    }
-    uint64_t origin_ns = wall_clock_at(d, 0);
-    return wall_ns - MIN(wall_ns, origin_ns);
+    return (uint64_t)MAX((int64_t)(MIN(wall_ns, INT64_MAX) - s->offset_ns), 0);
+}
+
+uint64_t wall_clock_first_stamp(struct history_db *d, uint64_t wall_ns)
+{
+    const struct segment *s = segments(d, &(size_t){0});
+    while (stamp_in(s, wall_ns) > s->last_ns)
+        s++;
+    return MAX(stamp_in(s, wall_ns), s->first_ns);
+}
+
+uint64_t wall_clock_last_stamp(struct history_db *d, uint64_t wall_ns)
+{
+    size_t n;
+    const struct segment *all = segments(d, &n);
+    while (stamp_in(&all[n - 1], wall_ns) < all[n - 1].first_ns)
+        n--;
+    return MIN(stamp_in(&all[n - 1], wall_ns), all[n - 1].last_ns);
 }
 
 void wall_clock_export(struct history_db *d, struct history_task *task)

@@ -425,8 +425,8 @@ static void copy_bytes(ProtobufCBinaryData *data, uint8_t **at)
 /* Copy a query and its byte fields into one allocation. */
 static Hf__Query *query_copy(const Hf__Query *q)
 {
-    uint8_t *p =
-        xmalloc(sizeof *q + q->path.len + q->after.len + q->owner.len + q->credentials.len);
+    uint8_t *p = xmalloc(sizeof *q + q->path.len + q->after.len + q->owner.len +
+                         q->credentials.len + q->find.len);
     Hf__Query *copy = (Hf__Query *)p;
     *copy = *q;
     copy->base.n_unknown_fields = 0;
@@ -436,6 +436,7 @@ static Hf__Query *query_copy(const Hf__Query *q)
     copy_bytes(&copy->after, &p);
     copy_bytes(&copy->owner, &p);
     copy_bytes(&copy->credentials, &p);
+    copy_bytes(&copy->find, &p);
     return copy;
 }
 

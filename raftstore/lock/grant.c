@@ -252,8 +252,8 @@ struct hold *hold_set_mode(struct lock_table *t, struct hold *h, bool exclusive)
     assert(claim.limit == 0 && !node_holds_conflict(h->node, &claim));
     assert(!exclusive || !tree_lock_conflicts(h->node, &claim));
     d->exclusive = exclusive;
+    record_end(t, h, exclusive ? LOCK_ENDING_REPLACED : LOCK_ENDING_NONE);
     if (exclusive) {
-        record_end(t, h, LOCK_ENDING_REPLACED);
         d->token = take_tokens(t, 1);
         d->since_ns = t->stamp_ns;
     }

@@ -50,6 +50,8 @@ struct lock_effect *effect_waiter(struct lock_table *t,
 void record_hold(struct lock_table *t, const struct hold *h, enum lock_ending ending);
 /* The same, unless the hold's end was recorded when its session lapsed. */
 void record_end(struct lock_table *t, const struct hold *h, enum lock_ending ending);
+/* Add a record of a wait that ends without a grant. */
+void record_wait(struct lock_table *t, const struct waiter *w);
 
 /* results.c */
 

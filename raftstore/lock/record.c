@@ -41,6 +41,14 @@ static struct bytes host_of(const struct lock_table *t, const struct hold *h)
     return s != NULL ? bytes_of(s->host, s->host_size) : account_host(h->account);
 }
 
+/* Return: the end of the modes of the directories that lead to a lock. */
+static uint8_t *add_parent_modes(uint8_t *to, const struct path_node *n)
+{
+    /* The lock on a directory's own path is an unnamed entry of that directory. */
+    bool is_inside = n->name_size == 0 && n->parent->parent != NULL;
+    return add_directory_modes(to, is_inside ? n->parent->parent : n->parent);
+}
+
 static void describe(const struct lock_table *t,
                      const struct hold *h,
                      struct lock_record_room *room,
@@ -51,10 +59,7 @@ static void describe(const struct lock_table *t,
     struct lock_holder holder = hold_holder(h);
     struct bytes note = hold_note(h);
     uint64_t newest = token_newest(t, h->token);
-    /* The lock on a directory's own path is an unnamed entry of that directory. */
-    bool is_inside = n->name_size == 0 && n->parent->parent != NULL;
-    uint8_t *end = add_directory_modes(room->modes, is_inside ? n->parent->parent : n->parent);
-    end = add_mode(end, h->uid, h->gid, h->perm);
+    uint8_t *end = add_mode(add_parent_modes(room->modes, n), h->uid, h->gid, h->perm);
     if (name != NULL)
         end = add_mode(end, name->file->uid, name->file->gid, name->file->perm);
     /* The contents of a file that outlives the hold are data, which the history must not keep. */
@@ -94,18 +99,65 @@ bool lock_describe(const struct lock_table *t,
     return true;
 }
 
+/* A wait for several locks counts once, for the first of them that is held. */
+static bool describe_wait(const struct lock_table *t,
+                          const struct waiter *w,
+                          struct lock_record_room *room,
+                          struct lock_record *ret)
+{
+    unsigned i = 0;
+    while (i < w->n_paths && w->links[i].node->holds == NULL)
+        i++;
+    const struct path_node *n = w->links[i < w->n_paths ? i : 0].node;
+    if (n->parent == NULL || n->parent == t->removed)
+        return false;
+    uint8_t *end = add_mode(add_parent_modes(room->modes, n), w->uid, w->gid, w->perm);
+    node_path_write(n, room->path);
+    *ret = (struct lock_record){
+        .token = RECORD_TOKEN_WAIT,
+        .start_ns = w->since_ns,
+        .end_ns = t->stamp_ns,
+        .waited_ns = t->stamp_ns - w->since_ns,
+        .texts = {[RECORD_PATH] = bytes_of(room->path, node_path_size(n)),
+                  [RECORD_MODES] = bytes_of(room->modes, (size_t)(end - room->modes))},
+    };
+    return true;
+}
+
+bool lock_describe_wait(const struct lock_table *t,
+                        const struct lock_waiter_view *waiter,
+                        struct lock_record_room *room,
+                        struct lock_record *ret)
+{
+    return describe_wait(t, waiter->opaque, room, ret);
+}
+
+static void add_record(struct lock_table *t, struct lock_record *r)
+{
+    for (unsigned i = 0; i < RECORD_TEXTS; i++)
+        r->texts[i] = effects_keep(t, r->texts[i]);
+    ARRAY_RESERVE(t->hold_records, t->n_hold_records, t->hold_records_alloc);
+    t->hold_records[t->n_hold_records++] = *r;
+}
+
+void record_wait(struct lock_table *t, const struct waiter *w)
+{
+    struct lock_record_room room;
+    struct lock_record r;
+    if (!t->mute && describe_wait(t, w, &room, &r))
+        add_record(t, &r);
+}
+
 void record_hold(struct lock_table *t, const struct hold *h, enum lock_ending ending)
 {
     struct lock_record_room room;
     if (t->mute || h->node->parent == t->removed)
         return;
-    ARRAY_RESERVE(t->hold_records, t->n_hold_records, t->hold_records_alloc);
-    struct lock_record *r = &t->hold_records[t->n_hold_records++];
-    describe(t, h, &room, r);
-    r->ending = (uint8_t)ending;
-    r->waited_ns = ending == LOCK_ENDING_NONE ? t->waited_ns : 0;
-    for (unsigned i = 0; i < RECORD_TEXTS; i++)
-        r->texts[i] = effects_keep(t, r->texts[i]);
+    struct lock_record r;
+    describe(t, h, &room, &r);
+    r.ending = (uint8_t)ending;
+    r.waited_ns = ending == LOCK_ENDING_NONE ? t->waited_ns : 0;
+    add_record(t, &r);
 }
 
 void record_end(struct lock_table *t, const struct hold *h, enum lock_ending ending)

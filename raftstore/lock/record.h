@@ -1,8 +1,8 @@
 /* Descriptions of holds, from which each node derives its history.  They are not replicated state.
  *
  * A record covers one fencing token.  lock_step() returns a record for each hold that ends.  It
- * returns one for a grant only if the history needs it: for a job, after a wait, and when a lapsed
- * session resumes. */
+ * returns one for a grant only if the history needs it: for a job, after a wait, before a downgrade,
+ * and when a lapsed session resumes.  A wait that ends without a grant has a record too. */
 #ifndef HOLDFAST_LOCK_RECORD_H
 #define HOLDFAST_LOCK_RECORD_H
 
@@ -26,6 +26,9 @@ enum lock_record_text {
 #define RECORD_MODE_BYTES     12u
 #define RECORD_MODE_DIRECTORY 040000u /* Flag in the mode of a directory. */
 
+/* The token in the record of a wait, which has only its times, path and modes. */
+#define RECORD_TOKEN_WAIT UINT64_MAX
+
 struct lock_record {
     uint64_t token; /* The hold's newest fencing token. */
     uint64_t session_id;
@@ -36,7 +39,8 @@ struct lock_record {
     uint32_t outcome;
     uint32_t pid, uid, limit;
     uint8_t mode, kind, job;
-    uint8_t ending; /* enum lock_ending. */
+    uint8_t ending;     /* enum lock_ending. */
+    bool is_downgraded; /* Only the history sets this. */
     struct bytes texts[RECORD_TEXTS];
 };
 
@@ -52,6 +56,14 @@ bool lock_describe(const struct lock_table *t,
                    uint64_t token,
                    struct lock_record_room *room,
                    struct lock_record *ret);
+
+struct lock_waiter_view;
+
+/* Describe a wait up to now.  Return: false if its lock has no name. */
+bool lock_describe_wait(const struct lock_table *t,
+                        const struct lock_waiter_view *waiter,
+                        struct lock_record_room *room,
+                        struct lock_record *ret);
 
 /* Return the last line of a lock file, which serves as the note of a holder that has not set one. */
 struct bytes lock_note_of_file(struct bytes text);

@@ -131,6 +131,7 @@ void waiter_refuse(struct lock_table *t, struct waiter *w, enum lock_code code)
         e->code = code;
         e->waited = true;
     }
+    record_wait(t, w);
     digest_waiter(t, w, false);
     /* A waiter that may be overtaken blocks no other waiter, so its removal needs no queue scan. */
     bool yields = waiter_yields(w);

@@ -27,6 +27,7 @@ node_lib = static_library(
     'node_bootstrap.c',
     'node_history.c',
     'node_history_copy.c',
+    'node_history_page.c',
     'node_history_query.c',
     'node_http.c',
     'node_identities.c',

@@ -35,7 +35,7 @@ static void add_with_outcome(struct history *h,
                              struct lock_record r,
                              const struct lock_command *c)
 {
-    r.outcome = c->outcome;
+    r.outcome = c->outcome | (c->job == LOCK_JOB_STOPPED ? LOCK_OUTCOME_STOPPED : 0);
     r.run_ms = c->run_ms;
     history_add(h, index, &r);
 }

@@ -16,20 +16,33 @@ struct node_history_copy {
     Hf__Query query;
 };
 
-#define NODE_HISTORY_QUERIES_MAX 32u
+#define NODE_HISTORY_QUERIES_MAX  32u
+#define NODE_HISTORY_PAGE_RECORDS 100u /* Pages between nodes share their connection with Raft. */
+
+/* The attempts to have another node serve a query. */
+struct node_history_relay {
+    uint64_t id;     /* Identifies the responses; 0 until the query starts. */
+    uint64_t peer;   /* The last node that was asked; 0 = none. */
+    uint64_t due_ms; /* uv_now() at which the next one is asked. */
+    bool is_over;    /* No node is left to ask. */
+    bool has_failed_here;
+};
 
 /* The clients' queries.  Only the first is being served. */
 struct node_history_queries {
     uint64_t request_ids[NODE_HISTORY_QUERIES_MAX];
     unsigned n;
-    struct history_task *task; /* For the first query; NULL until it starts. */
-    bool is_submitted;         /* The history owns `task`. */
+    struct history_task *task; /* For the first query, until it is submitted. */
+    struct history_task
+        *searching; /* The history owns it.  If canceled, it is of an earlier query. */
+    struct node_history_relay relay;
+    struct history_task *foreign; /* Owns the query that another node has relayed; NULL = none. */
+    bool is_foreign_queued;
     /* The walk over the present holds, which come before the search. */
     struct buf last_path; /* The walk continues after this name. */
     bool is_walking;
-    unsigned n_visited; /* Names and holds. */
-    struct buf tokens;  /* The holds that the walk has found, as uint64_t. */
-    size_t n_copied;    /* Those of them that are in `task`. */
+    struct buf tokens; /* The holds that the walk has found, as uint64_t. */
+    size_t n_copied;   /* Those of them that are in `task`. */
 };
 
 struct node_history {
@@ -65,6 +78,11 @@ bool node_history_read(struct node *n, uint64_t request_id);
 void node_history_serve(struct node *n);
 /* Stop the history, and free the queries. */
 void node_history_stop(struct node *n);
+/* Handle a relayed query, or the response to one. */
+void node_history_query_receive(struct node *n, uint64_t from, const Hf__HistoryCopy *m);
+
+/* node_history_page.c */
+
 void node_history_respond(struct node *n,
                           const struct access *access,
                           uint64_t frame_id,
@@ -73,6 +91,9 @@ void node_history_respond(struct node *n,
 
 /* node_history_copy.c: fills gaps from the other nodes. */
 
+/* Return the connected member with a history that has the next id after `after`, or 0. */
+uint64_t node_history_next_peer(const struct node *n, uint64_t after);
+void node_history_send(struct node *n, uint64_t to, Hf__HistoryCopy m);
 void node_history_copy_sweep(struct node *n);
 void node_history_copy_receive(struct node *n, uint64_t from, const Hf__HistoryCopy *m);
 

@@ -9,20 +9,15 @@
 #include "raftstore/base/random.h"
 #include "raftstore/history/history.h"
 
-#define PAGE_RECORDS 100u
-#define TIMEOUT_MS   10000u
-#define ROUND_MS     600000u
+#define TIMEOUT_MS 10000u
+#define ROUND_MS   600000u
 
 static void ask_next_peer(struct node *n);
 
-static void
-send_copy(struct node *n, uint64_t to, uint64_t id, Hf__Query *request, Hf__History *response)
+void node_history_send(struct node *n, uint64_t to, Hf__HistoryCopy m)
 {
     Hf__PeerFrame frame = HF__PEER_FRAME__INIT;
-    Hf__HistoryCopy m = HF__HISTORY_COPY__INIT;
-    m.id = id;
-    m.request = request;
-    m.response = response;
+    m.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&hf__history_copy__descriptor);
     frame.body_case = HF__PEER_FRAME__BODY_HISTORY;
     frame.history = &m;
     peers_send(n->peers, to, &frame);
@@ -55,28 +50,33 @@ static void on_step(void *arg, struct history_task *task)
     } else {
         c->id = random_system() | 1;
         c->sent_ms = uv_now(n->config.loop);
-        send_copy(n, c->peer, c->id, &c->query, NULL);
+        node_history_send(n, c->peer, (Hf__HistoryCopy){.id = c->id, .request = &c->query});
     }
+}
+
+uint64_t node_history_next_peer(const struct node *n, uint64_t after)
+{
+    const struct raft_configuration *members = replica_members(n->replica);
+    uint64_t next = 0;
+    for (unsigned i = 0; n->peers != NULL && i < members->n; i++) {
+        uint64_t id = members->servers[i].id;
+        struct peers_level level;
+        if (id > after && (next == 0 || id < next) && id != n->config.id &&
+            peers_level(n->peers, id, &level) && level.newest >= LOCK_LEVEL_HISTORY)
+            next = id;
+    }
+    return next;
 }
 
 static void ask_next_peer(struct node *n)
 {
     struct node_history_copy *c = &n->history.copy;
-    const struct raft_configuration *members = replica_members(n->replica);
     Hf__Query query = HF__QUERY__INIT;
-    uint64_t next = 0;
-    for (unsigned i = 0; i < members->n; i++) {
-        uint64_t id = members->servers[i].id;
-        struct peers_level level;
-        if (id > c->peer && (next == 0 || id < next) && id != n->config.id &&
-            peers_level(n->peers, id, &level) && level.newest >= LOCK_LEVEL_HISTORY)
-            next = id;
-    }
-    c->peer = next;
+    c->peer = node_history_next_peer(n, c->peer);
     c->id = 0;
     query.since_ns = UINT64_MAX;
-    query.limit = PAGE_RECORDS;
-    if (next != 0)
+    query.limit = NODE_HISTORY_PAGE_RECORDS;
+    if (c->peer != 0)
         submit(n, history_task_new(HISTORY_NEXT_GAP, &query), on_step);
 }
 
@@ -86,7 +86,8 @@ void node_history_copy_sweep(struct node *n)
     struct replica_view v = replica_view(n->replica);
     uint64_t now_ms = uv_now(n->config.loop), n_gaps = history_status(n->history.history).n_gaps;
     /* Catching up with the log needs the link first. */
-    bool is_current = v.leader_id != 0 && v.last_index + PAGE_RECORDS >= v.leader_commit_index;
+    bool is_current =
+        v.leader_id != 0 && v.last_index + NODE_HISTORY_PAGE_RECORDS >= v.leader_commit_index;
     if (c->id != 0 && now_ms - c->sent_ms > TIMEOUT_MS) {
         c->due_ms = now_ms + TIMEOUT_MS;
         ask_next_peer(n);
@@ -101,7 +102,10 @@ void node_history_copy_sweep(struct node *n)
 static void on_exported(void *arg, struct history_task *task)
 {
     if (node_is_alive(arg))
-        send_copy(arg, task->peer, task->id, NULL, task->status.is_failing ? NULL : task->page);
+        node_history_send(
+            arg, task->peer,
+            (Hf__HistoryCopy){.id = task->id,
+                              .response = task->status.is_failing ? NULL : task->page});
 }
 
 static void import(struct node *n, const Hf__History *page)
@@ -123,7 +127,7 @@ void node_history_copy_receive(struct node *n, uint64_t from, const Hf__HistoryC
     if (!node_is_member(n, from))
         return;
     if (m->request != NULL && h == NULL) {
-        send_copy(n, from, m->id, NULL, NULL);
+        node_history_send(n, from, (Hf__HistoryCopy){.id = m->id});
     } else if (m->request != NULL && !history_is_busy(h)) {
         struct history_task *task = history_task_new(HISTORY_EXPORT, m->request);
         task->id = m->id;
@@ -134,5 +138,7 @@ void node_history_copy_receive(struct node *n, uint64_t from, const Hf__HistoryC
             import(n, m->response);
         else
             ask_next_peer(n);
+    } else if (m->request == NULL) {
+        node_history_query_receive(n, from, m);
     }
 }

@@ -29,7 +29,7 @@ static void add_jobs(const struct node *n, const struct history_status *s, struc
         {"holdfast_job_last_success_timestamp_seconds", "When the job last succeeded; 0 = never."},
         {"holdfast_job_last_failure_timestamp_seconds", "When the job last failed; 0 = never."},
         {"holdfast_job_interval_seconds",
-         "Longest recent time between scheduled runs; 0 = unknown."},
+         "Longest time that has recurred between scheduled runs; 0 = unknown."},
         {"holdfast_job_age_seconds", "How long the present run has lasted; 0 = not running."},
     };
     for (size_t k = 0; s->n_jobs > 0 && k < sizeof families / sizeof families[0]; k++) {

@@ -10,6 +10,7 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
+#include "raftstore/history/history.h"
 #include "raftstore/lock/restore.h"
 #include "raftstore/node/checksum.h"
 #include "raftstore/node/node_internal.h"
@@ -224,7 +225,10 @@ static int restore(uv_loop_t *loop,
                      "have recorded\"",
                      log_quote(bytes_str(opt->source)));
         wait_for_clients(r, opt);
+        uint64_t incarnation = loaded->incarnation;
         rv = bootstrap(config, s, r, conf, ret_message);
+        if (rv == 0)
+            history_inherit(opt->source, config->data, incarnation, r->source.index);
     }
     store_loaded_free(s);
     store_close(s);

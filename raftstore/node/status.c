@@ -4,6 +4,7 @@
 #include "raftstore/base/clock.h"
 #include "raftstore/base/proc.h"
 #include "raftstore/base/version.h"
+#include "raftstore/history/history.h"
 #include "raftstore/lock/view.h"
 #include "raftstore/replica/translate.h"
 #include "raftstore/tls/expiry.h"
@@ -82,6 +83,8 @@ metrics_fill(struct node *n, struct arena *arena, const struct listener_stats *l
     metric(s, arena, "stays_standby", node_stays_standby(n));
     metric(s, arena, "cluster_id", n->cluster_id & JSON_INTEGER_MAX);
     metric(s, arena, "last_term", v.last_term);
+    if (n->history.history != NULL && history_status(n->history.history).is_failing)
+        metric(s, arena, "history_failing", 1);
     if (v.is_contradicted)
         metric(s, arena, "log_contradicted", 1);
     if (v.led_ns != 0)

@@ -34,6 +34,11 @@ struct wire_origin wire_record_origin(const Hf__HoldRecord *r)
                                 is_http(r->kind, r->owner, r->pid != 0 || r->user.len > 0)};
 }
 
+bool wire_record_failed(const Hf__HoldRecord *r)
+{
+    return !r->is_stopped && lock_hold_failed(r->ending, r->outcome);
+}
+
 const char *wire_origin_prefix(struct wire_origin origin)
 {
     return origin.is_gateway && origin.host.size > 0 ? "via:" : "";

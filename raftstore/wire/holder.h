@@ -14,6 +14,9 @@ struct wire_origin wire_hold_origin(const Hf__Hold *h);
 struct wire_origin wire_waiter_origin(const Hf__Waiter *w);
 struct wire_origin wire_record_origin(const Hf__HoldRecord *r);
 
+/* Return true if the record's job has failed, or its lock was lost. */
+bool wire_record_failed(const Hf__HoldRecord *r);
+
 /* Return the static text that precedes the host in a one-word field: "via:" or "". */
 const char *wire_origin_prefix(struct wire_origin origin);
 

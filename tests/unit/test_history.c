@@ -1,6 +1,8 @@
 /* The history's limits, shares and gaps, and the cost of its searches. */
 #include "tests/unit/history_harness.h"
 
+#include "raftstore/base/random.h"
+
 #include <stdio.h>
 #include <sys/resource.h>
 
@@ -122,6 +124,54 @@ static void test_jobs_that_ran_once_do_not_displace_the_metrics_of_a_daily_job(v
     history_rig_close(&rig);
 }
 
+static struct history_job only_job(void)
+{
+    (void)n_records("job");
+    assert_int_equal(history_status(rig.history).n_jobs, 1);
+    return history_status(rig.history).jobs[0];
+}
+
+static void test_monthly_job_has_an_interval_that_one_pause_does_not_raise(void **state)
+{
+    static const unsigned days[] = {31, 30, 31, 92, 30, 31};
+    (void)state;
+    history_rig_open(&rig, 256);
+    for (unsigned i = 0; i < sizeof days / sizeof days[0]; i++) {
+        history_rig_hold(&rig, "job", 0, job);
+        history_rig_hold(&rig, "other", days[i] * DAY_NS, released);
+        assert_int_equal(only_job().interval_ns / DAY_NS, i < 2 ? 0 : i == 2 ? 30 : 31);
+    }
+    history_rig_hold(&rig, "other", 100 * DAY_NS, released);
+    assert_int_equal(n_records("job"), 0);
+    assert_int_equal(history_status(rig.history).n_jobs, 0);
+    history_rig_close(&rig);
+}
+
+static void test_restart_derives_the_same_job_metrics_from_random_runs(void **state)
+{
+    struct random dice = {.state = 1};
+    (void)state;
+    history_rig_open(&rig, 256);
+    for (unsigned i = 1; i <= 1500; i++) {
+        struct lock_record r = job;
+        r.outcome += random_below(&dice, 300) == 0;
+        r.job = random_below(&dice, 10) == 0 ? LOCK_JOB_ON_DEMAND : LOCK_JOB_SCHEDULED;
+        history_rig_hold(&rig, "job", NS_PER_S, r);
+        struct history_job before = only_job();
+        struct history_position at = rig.at;
+        if (i % 20 == 0) {
+            history_rig_restart(&rig);
+            history_advance(rig.history, rig.at = at);
+            struct history_job after = only_job();
+            assert_int_equal(after.interval_ns, before.interval_ns);
+            assert_int_equal(after.success_ns, before.success_ns);
+            assert_int_equal(after.failure_ns, before.failure_ns);
+        }
+        rig.at.stamp_ns += random_below(&dice, DAY_NS >> (i / 300 + random_below(&dice, 4)));
+    }
+    history_rig_close(&rig);
+}
+
 static void test_burst_of_job_names_does_not_evict_all_records(void **state)
 {
     static const uint8_t root_directory[RECORD_MODE_BYTES] = {[8] = 0xff, [9] = 0x41};
@@ -152,6 +202,28 @@ static struct history_result search(const char *path, Hf__Query query)
     query.path = pack_binary(bytes_str(path));
     history_rig_run(&rig, history_rig_task(&query, &result));
     return result;
+}
+
+static void test_missed_period_is_also_a_gap_for_earlier_times(void **state)
+{
+    (void)state;
+    history_rig_open(&rig, 256);
+    history_rig_hold(&rig, "other", DAY_NS, released);
+    Hf__Query q = {.until_ns = history_rig_wall_ns(&rig, DAY_NS / 2)};
+    rig.at = (struct history_position){rig.at.index + 1, 2 * DAY_NS};
+    history_skip(rig.history, rig.at);
+    assert_int_equal(search("long", q).gaps[HF__GAP__REASON__MISSED], 1u << HF__SHARE__SHARE_LONG);
+    history_rig_close(&rig);
+}
+
+static void test_step_thins_out_a_busy_name_but_keeps_its_failure(void **state)
+{
+    (void)state;
+    history_rig_open(&rig, 256);
+    for (unsigned i = 0; i < 1000; i++)
+        history_rig_hold(&rig, i == 7 ? "quiet" : "hot", NS_PER_S, i == 505 ? expired : released);
+    assert_int_equal(search("", (Hf__Query){.step_ns = 100 * NS_PER_S}).n_records, 12);
+    history_rig_close(&rig);
 }
 
 static long peak_kib(void)
@@ -294,6 +366,10 @@ int main(void)
         cmocka_unit_test(test_records_expire_after_thirty_days),
         cmocka_unit_test(test_replayed_entries_count_once_and_skipped_ones_are_a_gap),
         cmocka_unit_test(test_jobs_that_ran_once_do_not_displace_the_metrics_of_a_daily_job),
+        cmocka_unit_test(test_monthly_job_has_an_interval_that_one_pause_does_not_raise),
+        cmocka_unit_test(test_restart_derives_the_same_job_metrics_from_random_runs),
+        cmocka_unit_test(test_missed_period_is_also_a_gap_for_earlier_times),
+        cmocka_unit_test(test_step_thins_out_a_busy_name_but_keeps_its_failure),
         cmocka_unit_test(test_burst_of_job_names_does_not_evict_all_records),
         cmocka_unit_test(test_every_page_of_a_summary_is_ranked_by_time_waited),
         cmocka_unit_test(test_steps_of_a_recent_period_do_not_grow_with_the_history),
