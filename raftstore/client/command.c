@@ -118,8 +118,8 @@ commands_new(struct client *c, const Hf__Command *command, struct client_trace *
     size_t confirmed_size = c->packed.size;
     if (command->job != 0 || command->outcome != 0) {
         Hf__Command job = HF__COMMAND__INIT;
-        job.job = command->job;
-        job.outcome = command->outcome;
+        job.job = (command->outcome & LOCK_OUTCOME_STOPPED) != 0 ? LOCK_JOB_STOPPED : command->job;
+        job.outcome = command->outcome & ~(uint32_t)LOCK_OUTCOME_STOPPED;
         job.run_ms = command->run_ms;
         pack_add(&c->packed, &job.base);
     }

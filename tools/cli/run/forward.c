@@ -98,6 +98,7 @@ static void on_signal(struct child *c, struct signal_note s, bool is_of_group, b
     if (s.number == SIGCHLD || s.sender == (uint32_t)getpid() ||
         (c->guard != 0 && s.sender == (uint32_t)c->guard))
         return;
+    c->was_told_to_stop |= s.number == SIGTERM && s.sender != (uint32_t)c->pid;
     if (s.number == SIGTSTP && (c->pid == 0 || c->ended)) {
         if (!c->in_grace && !is_ignored)
             (void)raise(SIGSTOP);

@@ -377,6 +377,8 @@ static int hold_and_run_it(struct run *r)
     if (r->child.is_unguarded) /* The command's `kill -9 $PPID` means this process. */
         (void)raise(SIGKILL);
     r->result = LOCK_OUTCOME_EXITED + (uint32_t)code;
+    if (code != 0 && r->child.was_told_to_stop && !r->is_overtime)
+        r->result |= LOCK_OUTCOME_STOPPED;
     /* The command may have run past the deadline while this process was stopped. */
     bool overslept = !r->lost && r->child.pid != 0 && !run_hold_is_live(r);
     if (overslept || (ran && !r->lost && run_hold_was_taken(r))) {

@@ -216,8 +216,9 @@ struct child {
     int status; /* Wait status of the command. */
 
     /* Used by forward.c. */
-    int ending;          /* Latest termination signal that was forwarded; 0 = none. */
-    uint64_t suspend_ms; /* Loop time of a SIGTSTP that no SIGCONT has followed; otherwise 0. */
+    int ending;            /* Latest termination signal that was forwarded; 0 = none. */
+    bool was_told_to_stop; /* Another process has sent SIGTERM to this one, or to its group. */
+    uint64_t suspend_ms;   /* Loop time of a SIGTSTP that no SIGCONT has followed; otherwise 0. */
     struct held_signal held[SIGTERM + 1];
     uv_timer_t merge;
     bool has_witness;
