@@ -118,6 +118,7 @@ static char *remedy_of(const char *word, const char *host)
         {"slow", "check whether the disk of %s is throttled or shared with other writers"},
         {"stalled", "check the disk of %s and its kernel log, and stop no other node meanwhile"},
         {"reverted", "stop no other node until the repair ends, and never revert the disk of %s"},
+        {"history", "check history.db in the data directory of %s, its disk and the node's log"},
         {"lost",
          "stop the jobs that held locks, and keep the data of the node that has the entries"},
         {"certificate", "on %s: holdfast cert renew" ADVICE_TEXT "see "

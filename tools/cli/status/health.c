@@ -304,6 +304,8 @@ static void check_disk(const struct node_report *node, json_t *list)
     uint64_t size =
         /* Version 0.1.0 does not report the size. */
         health_metric(node->status, "store_size_bytes");
+    if (health_metric(node->status, "history_failing") != 0)
+        add(list, "history", node, " cannot store its history; locks are not affected");
     if (free_bytes == 0 && size == 0)
         return; /* Not reported; a node with a full disk would have stopped. */
     if (health_disk_is_low(free_bytes, size))
