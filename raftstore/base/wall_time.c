@@ -46,11 +46,37 @@ static time_t last_occurrence(struct tm tm, bool has_zone, time_t now)
     return seconds;
 }
 
+static bool take_yesterday(const char **at, time_t now, struct tm *tm)
+{
+    struct tm date;
+    if (localtime_r(&now, &date) == NULL || !take(at, "yesterday", tm))
+        return false;
+    *tm = (struct tm){.tm_year = date.tm_year, .tm_mon = date.tm_mon, .tm_mday = date.tm_mday - 1};
+    (void)timegm(tm); /* Normalizes the day 0. */
+    return true;
+}
+
+/* Parse a duration that may start with weeks, which the durations of locks do not have. */
+static bool parse_age(const char *text, uint64_t *ret_ms)
+{
+    const char *w = strchr(text, 'w');
+    uint64_t weeks;
+    if (w == NULL)
+        return duration_parse(bytes_str(text), false, ret_ms) == 0;
+    *ret_ms = 0;
+    if (number_parse(bytes_of(text, (size_t)(w - text)), &weeks) < 0 || weeks > SECONDS_MAX ||
+        (w[1] != '\0' && duration_parse(bytes_str(w + 1), false, ret_ms) < 0))
+        return false;
+    *ret_ms += weeks * 7 * 86400 * 1000;
+    return true;
+}
+
 static int parse_calendar(const char *at, uint64_t now_ns, struct wall_time *ret)
 {
     struct tm tm = {0};
     uint64_t fraction_ns = 0, unit_ns = NS_PER_S;
-    bool has_date = take(&at, "%Y-%m-%d", &tm);
+    bool has_date =
+        take(&at, "%Y-%m-%d", &tm) || take_yesterday(&at, (time_t)(now_ns / NS_PER_S), &tm);
     if (!has_date || *at != '\0') {
         if (!(has_date && take(&at, "T%H:%M", &tm)) && !take(&at, " %H:%M", &tm))
             return -EINVAL;
@@ -76,7 +102,7 @@ int wall_time_parse(struct bytes text, uint64_t now_ns, struct wall_time *ret)
     if (text.size == 0 || text.size >= sizeof copy || memchr(text.data, '\0', text.size) != NULL)
         return -EINVAL;
     memcpy(copy, text.data, text.size);
-    if (duration_parse(text, false, &n) == 0)
+    if (parse_age(copy, &n))
         ret->first_ns = ret->last_ns = n < now_ns / NS_PER_MS ? now_ns - n * NS_PER_MS : 0;
     else if (copy[0] == '@' && number_parse(bytes_str(copy + 1), &n) == 0 && n <= SECONDS_MAX)
         *ret = (struct wall_time){n * NS_PER_S, (n + 1) * NS_PER_S - 1};

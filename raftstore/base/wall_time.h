@@ -15,7 +15,8 @@ struct wall_time {
  *
  *     2026-12-30T03:00:05.250+01:00   RFC 3339; a space may replace the T, and trailing parts are optional
  *     03:00, 03:00:05Z                the last such time up to `now_ns`
- *     90m, 2d                         that long before `now_ns`
+ *     yesterday, yesterday 03:00      that word in place of a date
+ *     90m, 2d, 1w                     that long before `now_ns`
  *     @1798599600                     seconds since the epoch
  *
  * Return: 0 or -EINVAL.  The result is never 0. */

@@ -43,6 +43,15 @@ static void test_later_time_of_day_means_yesterday(void **state)
     assert_int_equal(parse("22:00Z").first_ns, (THREE_S - 18000) * NS_PER_S);
 }
 
+static void test_yesterday_and_weeks_are_accepted(void **state)
+{
+    (void)state;
+    assert_int_equal(parse("yesterday").first_ns, parse("2026-12-29").first_ns);
+    assert_int_equal(parse("yesterday 03:00").first_ns, parse("2026-12-29 03:00").first_ns);
+    assert_int_equal(parse("1w").first_ns, parse("7d").first_ns);
+    assert_int_equal(parse("2w1d").first_ns, parse("15d").first_ns);
+}
+
 static void test_time_without_a_fraction_covers_its_second(void **state)
 {
     (void)state;
@@ -67,6 +76,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_all_forms_give_the_same_time),
+        cmocka_unit_test(test_yesterday_and_weeks_are_accepted),
         cmocka_unit_test(test_later_time_of_day_means_yesterday),
         cmocka_unit_test(test_time_without_a_fraction_covers_its_second),
         cmocka_unit_test(test_invalid_times_are_rejected),

@@ -49,7 +49,7 @@ struct cli_run_options {
 
 /* Options of history, which also takes cli_lock_options.limit. */
 struct cli_history_options {
-    const char *since, *at;
+    const char *since, *until, *at;
     bool failed, summary;
 };
 

@@ -88,8 +88,8 @@ const struct command_row commands[] = {
             "List the holds of the lock PATH, or of the locks below it, newest first: who had "
             "each, for how long, and how it ended.  A job also has its exit status and own "
             "duration.  The last lines state since when the history is complete.\n"
-            "TIME is a time of day (03:00), a date with an optional time (2026-12-30T03:00:00Z), "
-            "or a duration before now (8h).  A time without a zone is local.",
+            "TIME is a time of day (03:00), a date with an optional time (2026-12-30T03:00:00Z, "
+            "yesterday), or a duration before now (8h, 1w).  A time without a zone is local.",
         .instead = " past last runs jobs audit timeline ",
         .options = history_options,
     },

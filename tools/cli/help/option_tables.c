@@ -266,6 +266,7 @@ const struct option_row status_options[] = {
 const struct option_row history_options[] = {
     {"since", "TIME", "list the holds since TIME, such as 8h or 22:00", OPTION_TEXT,
      FIELD(history.since)},
+    {"until", "TIME", "list the holds that existed until TIME", OPTION_TEXT, FIELD(history.until)},
     {"at", "TIME", "list the holds that existed at TIME", OPTION_TEXT, FIELD(history.at)},
     {"failed", NULL, "list only failed jobs and lost locks", OPTION_FLAG, FIELD(history.failed)},
     {"summary", NULL, "rank the names by time waited", OPTION_FLAG, FIELD(history.summary)},

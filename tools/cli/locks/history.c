@@ -6,6 +6,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
 #define ROWS_DEFAULT 1000u
 
@@ -21,6 +22,16 @@ struct history_listing {
     struct buf footer;
 };
 
+/* A terminal shows local time, in which the options are read.  Other output keeps UTC. */
+static const char *text_of_time(uint64_t wall_ms, char out[32])
+{
+    struct tm tm;
+    if (localtime_r(&(time_t){(time_t)(wall_ms / 1000)}, &tm) == NULL || tm.tm_gmtoff == 0 ||
+        stdout_width() == 0 || strftime(out, 32, "%FT%T%z", &tm) == 0)
+        return text_of_wall(wall_ms, out);
+    return out;
+}
+
 static void add_duration(struct table *t, uint64_t ms)
 {
     char text[32];
@@ -30,7 +41,11 @@ static void add_duration(struct table *t, uint64_t ms)
 static void add_ending(struct table *t, const Hf__HoldRecord *r)
 {
     struct buf text = BUF_INIT;
-    buf_printf(&text, "%s%s", wire_ending_name(r->ending), r->broken_by.len > 0 ? " by " : "");
+    /* The lease of --at-least is meant to run out. */
+    bool is_finished = r->ending == LOCK_ENDING_EXPIRED && r->outcome != LOCK_OUTCOME_UNKNOWN &&
+                       !wire_record_failed(r);
+    buf_printf(&text, "%s%s", is_finished ? "finished" : wire_ending_name(r->ending),
+               r->broken_by.len > 0 ? " by " : "");
     buf_add(&text, r->broken_by.data, r->broken_by.len);
     table_add(t, bytes_of(text.data, text.size));
     buf_deinit(&text);
@@ -40,7 +55,9 @@ static void add_outcome(struct table *t, const Hf__HoldRecord *r)
 {
     char time[32];
     (void)text_of_duration(r->run_ms, time);
-    if (r->outcome >= LOCK_OUTCOME_EXITED)
+    if (r->is_stopped)
+        table_addf(t, "stopped after %s", time);
+    else if (r->outcome >= LOCK_OUTCOME_EXITED)
         table_addf(t, "exit %u in %s", r->outcome - LOCK_OUTCOME_EXITED, time);
     else if (r->outcome != LOCK_OUTCOME_UNKNOWN)
         table_addf(t, "%s in %s", r->outcome == LOCK_OUTCOME_SUCCEEDED ? "ok" : "failed", time);
@@ -55,7 +72,7 @@ static void add_record(struct table *t, const Hf__HoldRecord *r)
     char start[32];
     struct holder holder = holder_of_record(r);
     table_add(t, pack_bytes(r->path));
-    table_add(t, bytes_str(text_of_wall(r->start_ns / NS_PER_MS, start)));
+    table_add(t, bytes_str(text_of_time(r->start_ns / NS_PER_MS, start)));
     add_duration(t, (r->end_ns - r->start_ns) / NS_PER_MS);
     add_duration(t, r->waited_ns / NS_PER_MS);
     add_ending(t, r);
@@ -94,8 +111,8 @@ static void describe_gap(struct buf *out, const Hf__Gap *g)
     }
     buf_printf(out, "Gap");
     if (g->from_ns != 0)
-        buf_printf(out, " from %s", text_of_wall(g->from_ns / NS_PER_MS, from));
-    buf_printf(out, " until %s: %s %s.\n", text_of_wall(g->to_ns / NS_PER_MS + 999, to),
+        buf_printf(out, " from %s", text_of_time(g->from_ns / NS_PER_MS, from));
+    buf_printf(out, " until %s: %s %s.\n", text_of_time(g->to_ns / NS_PER_MS + 999, to),
                holds[(unsigned)g->share <= HF__SHARE__SHARE_FREQUENT ? g->share : 0],
                reasons[(unsigned)g->reason <= HF__GAP__REASON__EVICTED ? g->reason : 0]);
 }
@@ -145,15 +162,15 @@ static void on_page(void *arg, const struct client_reply *reply)
 static int print_listing(struct history_listing *l)
 {
     static const struct table_fit record_fits[] = {
-        {.min_width = 14, .cut = TEXT_CUT_BEGINNING},        /* PATH */
-        {0},                                                 /* START */
-        {.drop_order = 4},                                   /* HELD */
-        {.drop_order = 3},                                   /* WAITED */
-        {.min_width = 8},                                    /* END */
-        {.min_width = 9},                                    /* JOB */
-        {.min_width = 14, .cut = TEXT_CUT_BEFORE_LAST_WORD}, /* HOLDER */
-        {.drop_order = 1},                                   /* TOKEN */
-        {.min_width = 12, .drop_order = 2},                  /* NOTE */
+        {.min_width = 20, .cut = TEXT_CUT_BEGINNING},                         /* PATH */
+        {.drop_order = 6},                                                    /* START */
+        {.drop_order = 4},                                                    /* HELD */
+        {.drop_order = 3},                                                    /* WAITED */
+        {.min_width = 48},                                                    /* END */
+        {0},                                                                  /* JOB */
+        {.min_width = 14, .drop_order = 5, .cut = TEXT_CUT_BEFORE_LAST_WORD}, /* HOLDER */
+        {.drop_order = 1},                                                    /* TOKEN */
+        {.min_width = 12, .drop_order = 2},                                   /* NOTE */
     };
     static const struct table_fit totals_fits[5] = {{.min_width = 20, .cut = TEXT_CUT_BEGINNING}};
     char since[32];
@@ -165,7 +182,7 @@ static int print_listing(struct history_listing *l)
     table_print_fitted(&l->table, l->query.summary ? totals_fits : record_fits);
     buf_printf(
         &l->footer, "The history is complete since %s.\n",
-        text_of_wall(l->complete_since_ns / NS_PER_MS + (l->footer.size > 0 ? 999 : 0), since));
+        text_of_time(l->complete_since_ns / NS_PER_MS + (l->footer.size > 0 ? 999 : 0), since));
     if (l->more)
         buf_printf(&l->footer, "More rows follow: raise --limit, or narrow the query.\n");
     (void)printf("\n%.*s", (int)l->footer.size, (const char *)l->footer.data);
@@ -182,6 +199,7 @@ static int list(struct history_listing *l)
     l->result = json_pack("{s:o, s:[]}", l->query.summary ? "summary" : "records", l->rows, "gaps");
     do {
         l->query.limit = (uint32_t)l->n_left;
+        l->query.now_ns = clock_wall_ns(clock_system());
         cli_restart_timeout(l->cli);
         int status = cli_query(l->cli, &l->query, on_page, l);
         if (status != 0)
@@ -194,21 +212,34 @@ static int list(struct history_listing *l)
     return code;
 }
 
+static bool parse_time(const char *option, const char *text, uint64_t now_ns, struct wall_time *ret)
+{
+    if (text == NULL || wall_time_parse(bytes_str(text), now_ns, ret) == 0)
+        return true;
+    (void)cli_fail(
+        EXIT_USAGE,
+        "%s %s: not a time; use 03:00, yesterday, '2026-12-30 03:00', 2026-12-30T03:00:00Z, "
+        "or 8h for eight hours ago",
+        option, text);
+    return false;
+}
+
 static int set_period(const struct cli_history_options *opt, Hf__Query *q)
 {
-    const char *text = opt->at != NULL ? opt->at : opt->since;
-    const char *option = opt->at != NULL ? "--at" : "--since";
     uint64_t now_ns = clock_wall_ns(clock_system());
-    struct wall_time time = {0};
-    if (opt->at != NULL && opt->since != NULL)
-        return cli_fail(EXIT_USAGE, "--at and --since are mutually exclusive");
-    if (text != NULL && wall_time_parse(bytes_str(text), now_ns, &time) < 0)
-        return cli_fail(EXIT_USAGE,
-                        "%s %s: not a time; use 03:00, '2026-12-30 03:00', 2026-12-30T03:00:00Z, "
-                        "or 8h for eight hours ago",
-                        option, text);
-    q->since_ns = time.first_ns;
-    q->until_ns = opt->at != NULL ? time.last_ns : 0;
+    struct wall_time since = {0}, until = {0}, at = {0};
+    if (opt->at != NULL && (opt->since != NULL || opt->until != NULL))
+        return cli_fail(EXIT_USAGE, "--at and %s are mutually exclusive",
+                        opt->since != NULL ? "--since" : "--until");
+    if (!parse_time("--since", opt->since, now_ns, &since) ||
+        !parse_time("--until", opt->until, now_ns, &until) ||
+        !parse_time("--at", opt->at, now_ns, &at))
+        return EXIT_USAGE;
+    if (opt->until != NULL && until.last_ns < since.first_ns)
+        return cli_fail(EXIT_USAGE, "--until %s is earlier than --since %s", opt->until,
+                        opt->since);
+    q->since_ns = since.first_ns + at.first_ns;
+    q->until_ns = until.last_ns + at.last_ns;
     return EXIT_DONE;
 }
 

@@ -209,7 +209,11 @@ json_t *record_json(const Hf__HoldRecord *r)
     if (r->ending == LOCK_ENDING_BROKEN)
         set_text(o, "broken_by", r->broken_by);
     (void)json_object_set_new(o, "job", json_boolean(r->job != LOCK_JOB_NONE));
-    (void)json_object_set_new(o, "failed", json_boolean(lock_hold_failed(r->ending, r->outcome)));
+    (void)json_object_set_new(o, "failed", json_boolean(wire_record_failed(r)));
+    if (r->is_stopped)
+        (void)json_object_set_new(o, "stopped", json_true());
+    if (r->is_downgraded)
+        (void)json_object_set_new(o, "downgraded", json_true());
     if (r->outcome != LOCK_OUTCOME_UNKNOWN)
         set_number(o, "run_ms", r->run_ms);
     if (r->outcome >= LOCK_OUTCOME_EXITED)
