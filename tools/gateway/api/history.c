@@ -30,8 +30,8 @@ struct history_request {
     TAILQ_ENTRY(history_request) link;
     uint64_t deadline_boot_ns; /* For the next page. */
     Hf__Query query;
-    struct buf path;
-    struct wall_time since, at;
+    struct buf path, find;
+    struct wall_time since, until, at;
     uint64_t limit;
     unsigned n_pages;
 };
@@ -43,10 +43,47 @@ struct history_queue {
     TAILQ_HEAD(, history_request) waiting;
 };
 
+static const char *parse_filter(struct history_request *h, struct bytes name, struct bytes value)
+{
+    uint64_t ms;
+    bool failed;
+    if (bytes_equal(name, bytes_str("find"))) {
+        buf_set(&h->find, value);
+        return value.size > HISTORY_FIND_BYTES_MAX ? "find must have at most 256 bytes" : NULL;
+    }
+    if (bytes_equal(name, bytes_str("jobs"))) {
+        bool is_all = bytes_equal(value, bytes_str("all"));
+        h->query.jobs = is_all ? HF__QUERY__JOBS__ALL_RUNS : HF__QUERY__JOBS__LATEST_RUNS;
+        return is_all || bytes_equal(value, bytes_str("latest")) ? NULL
+                                                                 : "jobs must be all or latest";
+    }
+    if (bytes_equal(name, bytes_str("step"))) {
+        if (duration_parse(value, true, &ms) < 0)
+            return "step must be a duration, such as 5m";
+        h->query.step_ns = ms * NS_PER_MS;
+        return NULL;
+    }
+    if (!bytes_equal(name, bytes_str("failed")))
+        return "unknown query parameter: expected path, since, until, at, failed, jobs, find, "
+               "step, limit or cursor";
+    if (!query_flag(value, &failed))
+        return "failed must be true or false";
+    h->query.failed = failed;
+    return NULL;
+}
+
 static const char *parse_parameter(void *arg, struct bytes name, struct bytes value)
 {
     struct history_request *h = arg;
-    bool is_at = bytes_equal(name, bytes_str("at")), failed;
+    struct wall_time *time = bytes_equal(name, bytes_str("at"))      ? &h->at
+                             : bytes_equal(name, bytes_str("since")) ? &h->since
+                             : bytes_equal(name, bytes_str("until")) ? &h->until
+                                                                     : NULL;
+    if (time != NULL)
+        return wall_time_parse(value, clock_wall_ns(clock_system()), time) < 0
+                   ? "since, until and at must be like 2026-12-30T03:00:00Z, or 8h for eight hours "
+                     "ago"
+                   : NULL;
     if (bytes_equal(name, bytes_str("path"))) {
         value.size -= value.size > 0 && ((const char *)value.data)[value.size - 1] == '/';
         buf_set(&h->path, value);
@@ -54,22 +91,13 @@ static const char *parse_parameter(void *arg, struct bytes name, struct bytes va
                    ? "path must be the name of a lock or directory, without a leading slash"
                    : NULL;
     }
-    if (is_at || bytes_equal(name, bytes_str("since")))
-        return wall_time_parse(value, clock_wall_ns(clock_system()), is_at ? &h->at : &h->since) < 0
-                   ? "since and at must be like 2026-12-30T03:00:00Z, or 8h for eight hours ago"
-                   : NULL;
     if (bytes_equal(name, bytes_str("limit")))
         return query_limit(value, &h->limit);
     if (bytes_equal(name, bytes_str("cursor")))
         return value.size > 0 && number_parse(value, &h->query.token) < 0
                    ? "invalid cursor: pass the cursor from the previous page unchanged"
                    : NULL;
-    if (!bytes_equal(name, bytes_str("failed")))
-        return "unknown query parameter: expected path, since, at, failed, limit or cursor";
-    if (!query_flag(value, &failed))
-        return "failed must be true or false";
-    h->query.failed = failed;
-    return NULL;
+    return parse_filter(h, name, value);
 }
 
 static void add_record(struct buf *o, const Hf__HoldRecord *r)
@@ -91,7 +119,15 @@ static void add_record(struct buf *o, const Hf__HoldRecord *r)
     if (r->ending == LOCK_ENDING_BROKEN)
         json_add_bytes(o, "broken_by", pack_bytes(r->broken_by));
     json_add_bool(o, "job", r->job != LOCK_JOB_NONE);
-    json_add_bool(o, "failed", lock_hold_failed(r->ending, r->outcome));
+    json_add_bool(o, "failed", wire_record_failed(r));
+    if (r->is_stopped)
+        json_add_bool(o, "stopped", true);
+    if (r->is_downgraded)
+        json_add_bool(o, "downgraded", true);
+    if (r->interval_ns != 0)
+        json_add_u64(o, "interval_ms", r->interval_ns / NS_PER_MS);
+    if (r->is_overdue || r->is_failing)
+        json_add_text(o, "alert", r->is_overdue ? "overdue" : "failed");
     if (r->outcome != LOCK_OUTCOME_UNKNOWN)
         json_add_u64(o, "run_ms", r->run_ms);
     if (r->outcome >= LOCK_OUTCOME_EXITED)
@@ -122,15 +158,18 @@ static void add_gaps(struct buf *o, const Hf__History *page)
 static bool respond_page(struct history_request *h, const Hf__History *page)
 {
     struct buf o = json_begin();
-    uint64_t n = 0, cursor = page->cursor;
+    uint64_t n = 0, cursor = page->cursor, last_token = 0;
     char digits[24];
     json_open_list(&o, "records");
-    for (size_t i = 0; i < page->n_records && n < h->limit; i++) {
+    for (size_t i = 0; i < page->n_records; i++) {
         if (!auth_can_see(h->request, pack_bytes(page->records[i]->path)))
             continue;
+        if (n++ == h->limit) {
+            cursor = last_token;
+            break;
+        }
         add_record(&o, page->records[i]);
-        if (++n == h->limit && i + 1 < page->n_records)
-            cursor = page->records[i]->token;
+        last_token = page->records[i]->token;
     }
     if (n == 0 && cursor != 0 && ++h->n_pages < PAGES_MAX) {
         h->query.token = cursor;
@@ -152,6 +191,7 @@ static bool respond_page(struct history_request *h, const Hf__History *page)
 static void history_request_free(struct history_request *h)
 {
     buf_deinit(&h->path);
+    buf_deinit(&h->find);
     free(h);
 }
 
@@ -206,6 +246,7 @@ static int query_page(struct history_queue *q, struct history_request *h)
     int rv = q->client == NULL ? open_client(q) : 0;
     if (rv < 0)
         return rv;
+    h->query.now_ns = clock_wall_ns(clock_system());
     client_set_tls(q->client, q->gw->tls); /* The gateway may have reloaded its certificate. */
     return client_query_traced(q->client, &h->query, &h->request->trace,
                                (h->deadline_boot_ns - now_ns) / NS_PER_MS, false, on_page, h);
@@ -272,6 +313,10 @@ static void on_page(void *arg, const struct client_reply *reply)
         bool is_off = reply->query->history == NULL || reply->query->history->is_off;
         problem_respond(h->request, is_off ? &no_history : &unreadable, "%s",
                         wire_history_error(reply->query));
+    } else if (!reply->query->history->has_filters &&
+               (h->find.size > 0 || h->query.jobs != HF__QUERY__JOBS__ALL_HOLDS)) {
+        problem_respond(h->request, &no_history,
+                        "find and jobs need version 0.7.0: upgrade the nodes");
     } else if (!respond_page(h, reply->query->history)) {
         enqueue(h);
         return;
@@ -288,6 +333,18 @@ void history_queue_close(struct gateway *gw)
     gw->history = NULL;
 }
 
+static const char *check_period(const struct history_request *h)
+{
+    bool has_range = h->since.first_ns != 0 || h->until.last_ns != 0;
+    if (has_range && h->at.first_ns != 0)
+        return "at cannot be combined with since or until";
+    if ((has_range || h->at.first_ns != 0) && h->query.jobs == HF__QUERY__JOBS__LATEST_RUNS)
+        return "jobs=latest cannot be combined with since, until or at";
+    return h->until.last_ns != 0 && h->until.last_ns < h->since.first_ns
+               ? "until is earlier than since"
+               : NULL;
+}
+
 void handle_history(struct http_request *request)
 {
     struct history_request *h = xcalloc(1, sizeof *h);
@@ -295,8 +352,8 @@ void handle_history(struct http_request *request)
     h->query = query_for_clients(request->gw, HF__QUERY__WHAT__HISTORY);
     h->limit = LIST_LIMIT_DEFAULT;
     const char *error = query_parse(request->query, parse_parameter, h);
-    if (error == NULL && h->since.first_ns != 0 && h->at.first_ns != 0)
-        error = "since and at are mutually exclusive";
+    if (error == NULL)
+        error = check_period(h);
     if (error != NULL) {
         problem_respond(request, &PROBLEM_BAD_REQUEST, "%s", error);
         history_request_free(h);
@@ -304,7 +361,9 @@ void handle_history(struct http_request *request)
     }
     h->query.path = pack_binary(buf_bytes(&h->path));
     h->query.since_ns = h->since.first_ns + h->at.first_ns;
-    h->query.until_ns = h->at.last_ns;
-    h->query.limit = (uint32_t)h->limit;
+    h->query.until_ns = h->until.last_ns + h->at.last_ns;
+    h->query.find = pack_binary(buf_bytes(&h->find));
+    /* The cursor of a short page would reveal that a hidden record matches. */
+    h->query.limit = h->find.size > 0 ? LIST_LIMIT_MAX : (uint32_t)h->limit;
     enqueue(h);
 }
