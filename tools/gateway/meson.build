@@ -18,6 +18,8 @@ embedded_c = custom_target(
     'ui/reload.js',
     'ui/timeline.css',
     'ui/timeline.js',
+    'ui/timeline-data.js',
+    'ui/timeline-period.js',
     'ui/times.js',
   ],
   output: 'embedded.c',

@@ -1,15 +1,14 @@
-// The timeline: a row for each lock and a bar for each hold, from GET /history.
-import { Problem, historyPage } from "./api.js";
+// The timeline: a row for each lock and a bar for each hold.
+import { Problem } from "./api.js";
 import { find, make, say } from "./dom.js";
 import { addressOf, plainText, whoAndHostOf, writeName, writeText } from "./names.js";
+import { RUNS_MAX, loadTimeline } from "./timeline-data.js";
+import { inputValue, parsePeriod, periodText, ticks, watchGestures, zoneName } from "./timeline-period.js";
 import { fullTime, instant, now, span } from "./times.js";
 
-const HOUR_MS = 3600000;
-const periods = { hour: HOUR_MS, day: 24 * HOUR_MS, week: 168 * HOUR_MS };
 const REFRESH_MS = 15000;
-const PAGES_MAX = 10; // Of 1000 holds each.
-const ROWS_MAX = 300;
-const SLOTS = 2000; // Holds that would cover the same of this many parts of a row share one bar.
+const TYPING_MS = 250;
+const ROWS_MAX = 300; // In addition to the jobs that have metrics.
 
 const shares = {
   all: "Holds",
@@ -18,29 +17,38 @@ const shares = {
   abnormal: "Expired or broken holds",
   short: "Short holds",
   frequent: "Holds of very busy locks",
+  others: "Holds other than jobs and failures",
+  failures: "Failures",
 };
 const reasons = {
   missed: "were not recorded",
   counted: "were too many, and some were only counted",
   evicted: "were removed to stay within the history's limits",
   unlisted: "that still exist are too many to list: select a directory",
-  unloaded: "are too many to draw, so only failures are shown: select a lock or a shorter period",
-  unloadedFailures: "include too many failures to draw: select a lock or a shorter period",
+  unloaded: "are too many to draw: search, or select a lock or a shorter period",
 };
 
-const hourFormat = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
-const dayFormat = new Intl.DateTimeFormat(undefined, { weekday: "short" });
 const duration = (ms) => (ms < 1000 ? `${ms} ms` : span(ms));
+const hasResult = (hold) => hold.run_ms !== undefined;
+const runTime = (hold) => Math.min(hold.run_ms ?? Infinity, hold.duration_ms);
+
+function resultOf(hold) {
+  const ending = { held: "still held", broken: `broken by ${hold.broken_by}`, unknown: "end unknown" };
+  if (!hasResult(hold)) return ending[hold.end] ?? hold.end;
+  const failure = hold.exit_status === undefined ? "failed" : `failed with exit status ${hold.exit_status}`;
+  const result = hold.stopped ? "stopped" : hold.failed ? failure : "succeeded";
+  return hold.end === "broken" ? `${result}, ${ending.broken}` : result;
+}
 
 function describe(hold) {
-  const ending = { held: "still held", broken: `broken by ${hold.broken_by}`, unknown: "end unknown" };
-  const result = hold.exit_status !== undefined ? `exit status ${hold.exit_status}` : hold.failed ? "failed" : "ok";
+  const rest = hold.duration_ms - runTime(hold);
   return [
     `${hold.lock_id}: ${whoAndHostOf(hold)}`,
-    `from ${fullTime(instant(hold.start))} for ${duration(hold.duration_ms)}`,
+    `from ${fullTime(instant(hold.start))} for ${duration(runTime(hold))}`,
     hold.waited_ms > 0 && `waited ${duration(hold.waited_ms)}`,
-    ending[hold.end] ?? hold.end,
-    hold.run_ms !== undefined && `job: ${result} after ${duration(hold.run_ms)}`,
+    resultOf(hold),
+    rest >= 1000 && `kept the lock for ${duration(rest)} more`,
+    hold.downgraded && "downgraded to shared",
     hold.note && `note: ${hold.note}`,
     `token ${hold.token}`,
   ]
@@ -48,35 +56,26 @@ function describe(hold) {
     .join(" · ");
 }
 
-// Return the times of the axis labels: quarters of an hour, quarters of a day, or midnights.
-function ticks(period, from, to) {
-  const found = [];
-  const date = new Date(from);
-  date.setHours(0, 0, 0, 0);
-  // A label in the last eighth would be cut off on a narrow screen.
-  while (date < to - (to - from) / 8) {
-    if (date > from) found.push(Number(date));
-    if (period === "hour") date.setTime(Number(date) + HOUR_MS / 4);
-    else date.setHours(date.getHours() + (period === "day" ? 6 : 24));
-  }
-  return found;
+// Create an element with text that users have chosen.
+function withText(tag, text, properties) {
+  const element = make(tag, properties);
+  writeText(element, text);
+  return element;
 }
 
-// Add the pages of a query to `data`.  Holds beyond PAGES_MAX become a gap with the given reason.
-async function load(data, query, reason, signal) {
-  let cursor = null,
-    oldest = new Date(data.to).toISOString();
-  for (let n = 0; n < PAGES_MAX; n++) {
-    const page = await historyPage({ ...query, ...(cursor && { cursor }) }, signal);
-    for (const hold of page.records) data.holds.set(hold.token, hold);
-    for (const gap of page.gaps) data.gaps.set(`${gap.reason} ${gap.share} ${gap.from}`, gap);
-    data.completeSince = Math.max(data.completeSince, instant(page.complete_since));
-    oldest = page.records.at(-1)?.start ?? oldest;
-    cursor = page.cursor;
-    if (cursor === null) return true;
+// Return the rows in order of urgency: overdue jobs, failed jobs, other jobs, and locks with and without failures.
+function rowsOf({ jobs, holds }) {
+  const rows = new Map([...jobs].map(([name, latest]) => [name, { name, latest, holds: [] }]));
+  for (const hold of [...holds.values()].sort((a, b) => a.token - b.token)) {
+    if (!rows.has(hold.lock_id)) rows.set(hold.lock_id, { name: hold.lock_id, holds: [] });
+    rows.get(hold.lock_id).holds.push(hold);
   }
-  data.gaps.set(reason, { reason, share: "all", from: null, to: oldest });
-  return false;
+  for (const row of rows.values()) {
+    row.hasFailures = row.holds.some((hold) => hold.failed);
+    row.isJob = row.latest !== undefined || row.holds.some((hold) => hold.job);
+    row.rank = { overdue: 7, failed: 6 }[row.latest?.alert] ?? (row.latest ? 4 : 2 * row.isJob) + row.hasFailures;
+  }
+  return [...rows.values()].sort((a, b) => b.rank - a.rank || (a.name < b.name ? -1 : 1));
 }
 
 export class Timeline {
@@ -84,6 +83,7 @@ export class Timeline {
   #onProblem;
   #route = null;
   #data = null;
+  #selected = null; // The token of the bar whose details are shown.
   #loading = new AbortController();
   #timer = 0;
 
@@ -93,54 +93,71 @@ export class Timeline {
       const next = { ArrowLeft: "previousElementSibling", ArrowRight: "nextElementSibling" }[event.key];
       if (next && event.target.matches(".span")) event.target[next]?.focus();
     });
+    find("timeline-range").addEventListener("submit", (event) => {
+      event.preventDefault();
+      this.#choose(...["timeline-from", "timeline-to"].map((id) => Date.parse(find(id).value)).sort((a, b) => a - b));
+    });
+    const timeAt = (fraction) => this.#data.period.from + fraction * (this.#data.period.to - this.#data.period.from);
+    const preview = (...range) => {
+      find("timeline-choice").hidden = range.length === 0 || !this.#data;
+      if (!find("timeline-choice").hidden) this.#place(find("timeline-choice"), ...range.map(timeAt));
+    };
+    const choose = (...range) => this.#data && this.#choose(...range.map(timeAt));
+    watchGestures(find("timeline-chart"), find("timeline-axis"), preview, choose);
+    addEventListener("resize", () => this.#route && this.#data && this.#drawAxis());
   }
 
-  // Show the holds at and below `path` in the last hour, day or week that match the words of `search`.
+  // Show the holds at and below `path` in a period that match the words of `search`.
   open(path, period, search) {
-    const route = { path, period: Object.hasOwn(periods, period) ? period : "day", search };
-    const isSame = this.#route?.path === path && this.#route.period === route.period;
-    this.#route = route;
+    const before = this.#route;
+    this.#route = { path, period: parsePeriod(period).text, search };
     for (const link of find("periods").children) {
-      const query = new URLSearchParams({ history: link.dataset.period, ...(search && { find: search }) });
-      link.href = `${addressOf(path)}?${query}`;
-      link.setAttribute("aria-current", String(link.dataset.period === route.period));
+      link.href = this.#address({ period: link.dataset.period });
+      link.setAttribute("aria-current", String(link.dataset.period === this.#route.period));
     }
     find("timeline-scope").hidden = path === "";
-    find("timeline-all").href = `#/?history=${route.period}`;
+    find("timeline-all").href = this.#address({ path: "" });
     writeText(find("timeline-path"), path);
-    if (isSame && this.#data) {
-      this.#draw();
-      return;
-    }
+    const isSameView = before?.path === path && before.period === this.#route.period;
+    if (isSameView && before.search === search) return;
+    this.#stop();
     this.#clear("Loading…");
-    void this.#refresh();
+    this.#timer = setTimeout(() => this.#refresh(), isSameView ? TYPING_MS : 0);
   }
 
   close() {
     this.#route = null;
+    this.#stop();
+  }
+
+  #stop() {
     this.#loading.abort();
     clearTimeout(this.#timer);
   }
 
+  #address(change) {
+    const { path, period, search } = { ...this.#route, ...change };
+    return `${addressOf(path)}?${new URLSearchParams({ history: period, ...(search && { find: search }) })}`;
+  }
+
+  #choose(from, to) {
+    location.hash = this.#address({ period: periodText(from, to) });
+  }
+
   #clear(message) {
-    this.#data = null;
-    for (const id of ["timeline-rows", "timeline-axis", "timeline-gaps"]) find(id).replaceChildren();
+    this.#data = this.#selected = null;
+    for (const part of ["rows", "axis", "grid", "runs", "gaps"]) find(`timeline-${part}`).replaceChildren();
     writeText(find("timeline-detail"), "");
     say(find("timeline-state"), message);
   }
 
   async #refresh() {
-    this.#loading.abort();
-    clearTimeout(this.#timer);
     const { signal } = (this.#loading = new AbortController());
-    const length = periods[this.#route.period];
-    const data = { holds: new Map(), gaps: new Map(), completeSince: 0, from: now() - length, to: now() };
-    const query = { path: this.#route.path, since: `${length}ms` };
+    const { path, period, search } = this.#route;
+    const begin = performance.now();
     try {
       if (!this.#data || !(this.paused || document.hidden)) {
-        // A busy lock must not hide the failures of the period.
-        if (!(await load(data, query, "unloaded", signal)))
-          await load(data, { ...query, failed: true }, "unloadedFailures", signal);
+        const data = await loadTimeline(path, parsePeriod(period), search, signal);
         if (signal.aborted) return;
         this.#data = data;
         this.#draw();
@@ -151,12 +168,13 @@ export class Timeline {
       this.#onProblem(problem);
       this.#clear(`Cannot load the history: ${problem.message}`);
     }
-    this.#timer = setTimeout(() => this.#refresh(), REFRESH_MS);
+    // A node searches for one query at a time, so an expensive view is refreshed less often.
+    this.#timer = setTimeout(() => this.#refresh(), REFRESH_MS + 10 * (performance.now() - begin));
   }
 
   // Return the position of a time in a row, from 0 to 1.
   #at(time) {
-    const { from, to } = this.#data;
+    const { from, to } = this.#data.period;
     return Math.min(1, Math.max(0, (time - from) / (to - from)));
   }
 
@@ -166,78 +184,102 @@ export class Timeline {
     return element;
   }
 
-  #bars(holds) {
-    const bars = new Map();
-    for (const hold of holds) {
-      const from = instant(hold.start),
-        to = from + hold.duration_ms;
-      const kind = hold.failed ? "failed" : hold.end === "held" ? "held" : "ended";
-      const key = [kind, ...[from, to].map((time) => Math.round(this.#at(time) * SLOTS))].join();
-      if (!bars.has(key)) bars.set(key, { hold, from, to, kind, n: 0 });
-      bars.get(key).n++;
-    }
-    return [...bars.values()].reverse().map(({ hold, from, to, kind, n }, i) => {
-      const text = describe(hold) + (n > 1 ? ` · and ${n - 1} more at this time` : "");
-      const select = () => writeText(find("timeline-detail"), text);
-      const bar = make("button", {
-        type: "button",
-        class: `span ${kind}`,
-        title: plainText(text),
-        tabindex: i === bars.size - 1 ? 0 : -1,
-        "data-token": hold.token,
-        onfocus: select,
-        onclick: select,
-      });
-      return this.#place(bar, from, to);
+  #bar(hold, isLast) {
+    const from = instant(hold.start);
+    const kind = hold.failed ? "failed" : hold.end === "held" && !hasResult(hold) ? "held" : "ended";
+    const select = () => {
+      this.#selected = hold.token;
+      find("timeline-rows").querySelector(".selected")?.classList.remove("selected");
+      bar.classList.add("selected");
+      writeText(find("timeline-detail"), describe(hold));
+    };
+    const bar = make("button", {
+      type: "button",
+      class: `span ${kind}${hold.token === this.#selected ? " selected" : ""}`,
+      title: plainText(describe(hold)),
+      tabindex: isLast ? 0 : -1,
+      "data-token": hold.token,
+      onfocus: select,
+      onclick: select,
     });
+    return this.#place(bar, from, from + runTime(hold));
   }
 
-  #row(name, holds) {
+  // Return what lies behind a row's bars: gaps, the time since a missed run, and the rest of --at-least.
+  #background({ latest, holds, isJob }) {
+    const part = (name, from, to) =>
+      this.#at(to) > this.#at(from) && this.#place(make("span", { class: name }), from, to);
+    const isFrequent = holds.length > 100;
+    const concerns = ({ share }) =>
+      share === "all" || (isJob ? share === "jobs" || (share === "frequent" && isFrequent) : share !== "jobs");
+    return [
+      ...[...this.#data.gaps.values()].filter(concerns).map((gap) => part("gap", instant(gap.from) ?? 0, instant(gap.to) + 1)),
+      latest?.alert === "overdue" && part("missing", instant(latest.start) + latest.interval_ms, now()),
+      ...holds
+        .filter((hold) => hold.duration_ms - runTime(hold) >= 1000)
+        .map((hold) => part("rest", instant(hold.start), instant(hold.start) + hold.duration_ms)),
+    ];
+  }
+
+  #row(row) {
+    const { name, latest, holds, hasFailures } = row;
     const link = make(
       "a",
-      { href: `${addressOf(name)}?history=${this.#route.period}`, title: plainText(name) },
+      { href: this.#address({ path: name }), title: plainText(name), draggable: "false" },
       make("span", { class: "folder" }),
       make("span", { class: "leaf" }),
     );
     writeName(link, name);
-    const nFailed = holds.filter((hold) => hold.failed).length;
-    const gaps = [...this.#data.gaps.values()].map((gap) =>
-      this.#place(make("span", { class: "gap" }), instant(gap.from) ?? 0, instant(gap.to)),
-    );
+    const mark = latest?.alert
+      ? make("b", { class: "alert", text: latest.alert })
+      : hasFailures && make("b", { class: "wrong", text: "failures" });
+    const needsAge = latest && (latest.alert || holds.length === 0);
+    const age = needsAge && make("small", { class: "soft", text: `last ran ${span(now() - instant(latest.start))} ago` });
+    const bars = holds.map((hold, i) => this.#bar(hold, i === holds.length - 1));
     return make(
       "li",
       { class: "lane" },
-      make("span", { class: "label" }, link, nFailed > 0 && make("b", { class: "wrong", text: `${nFailed} failed` })),
-      make("span", { class: "track" }, gaps, this.#bars(holds)),
+      make("span", { class: "label" }, link, mark, age),
+      make("span", { class: "track" }, this.#background(row), bars),
     );
   }
 
+  #drawAxis() {
+    const { period } = this.#data;
+    const marks = ticks(period, find("timeline-axis").clientWidth);
+    const mark = (time, text) => this.#place(make("span", { text }), time, time);
+    find("timeline-axis").replaceChildren(...marks.map(({ time, label }) => mark(time, label)));
+    find("timeline-grid").replaceChildren(...marks.map(({ time }) => mark(time, "")));
+    say(find("timeline-zone"), `Times in ${zoneName(period.to)}`);
+    if (document.activeElement?.matches("#timeline-range input")) return;
+    find("timeline-from").value = inputValue(period.from);
+    find("timeline-to").value = inputValue(period.to);
+  }
+
+  #drawRuns() {
+    const { runs } = this.#data;
+    const line = (hold) =>
+      make(
+        "li",
+        {},
+        make("span", { text: fullTime(instant(hold.start)) }),
+        make("span", { text: duration(runTime(hold)) }),
+        withText("span", resultOf(hold), { class: hold.failed ? "wrong" : "" }),
+        withText("span", whoAndHostOf(hold) + (hold.lock_id === this.#route.path ? "" : `, as ${hold.lock_id}`)),
+      );
+    const more = make("li", { class: "soft", text: "Select a shorter period for earlier runs." });
+    find("timeline-runs").replaceChildren(...runs.map(line), ...(runs.length === RUNS_MAX ? [more] : []));
+  }
+
   #draw() {
-    const { holds, gaps, completeSince, from, to } = this.#data,
-      { period, search } = this.#route;
-    const words = search.toLowerCase().split(/\s+/).filter(Boolean),
-      locks = new Map();
-    for (const hold of holds.values()) {
-      const text = `${hold.lock_id}\n${whoAndHostOf(hold)}\n${hold.note}`.toLowerCase();
-      if (!words.every((word) => text.includes(word))) continue;
-      if (!locks.has(hold.lock_id)) locks.set(hold.lock_id, []);
-      locks.get(hold.lock_id).push(hold);
-    }
-    // If there are too many rows, those with failures are kept first, and then those of jobs.
-    const rank = (name) => Math.max(...locks.get(name).map((hold) => 2 * hold.failed + hold.job));
-    const names = [...locks.keys()]
-      .map((name) => [rank(name), name])
-      .sort((a, b) => b[0] - a[0])
-      .slice(0, ROWS_MAX)
-      .map(([, name]) => name)
-      .sort();
+    const { jobs, gaps, completeSince } = this.#data;
+    const rows = rowsOf(this.#data),
+      shown = rows.slice(0, jobs.size + ROWS_MAX);
     const focused = document.activeElement?.dataset.token;
-    find("timeline-rows").replaceChildren(...names.map((name) => this.#row(name, locks.get(name))));
+    find("timeline-rows").replaceChildren(...shown.map((row) => this.#row(row)));
     if (focused) find("timeline-rows").querySelector(`[data-token="${focused}"]`)?.focus({ preventScroll: true });
-    const format = period === "week" ? dayFormat : hourFormat;
-    find("timeline-axis").replaceChildren(
-      ...ticks(period, from, to).map((time) => this.#place(make("span", { text: format.format(time) }), time, time)),
-    );
+    this.#drawAxis();
+    this.#drawRuns();
     find("timeline-gaps").replaceChildren(
       ...[...gaps.values()].map((gap) => {
         const when = `${gap.from ? `From ${fullTime(instant(gap.from))} until` : "Until"} ${fullTime(instant(gap.to))}`;
@@ -245,9 +287,9 @@ export class Timeline {
         return make("li", { text: `${when}: ${what}.` });
       }),
     );
-    const nHidden = locks.size - names.length;
+    const nHidden = rows.length - shown.length;
     const rest = nHidden > 0 ? `${nHidden} more locks are not shown: search for one. ` : "";
-    const none = locks.size === 0 ? "No matching holds are recorded for this period. " : "";
+    const none = rows.length === 0 ? "No matching holds are recorded for this period. " : "";
     say(find("timeline-state"), `${none}${rest}The history is complete since ${fullTime(completeSince)}.`);
   }
 }
