@@ -284,6 +284,8 @@ groups:
         expr: |
           max by (cluster, lock) (holdfast_job_last_failure_timestamp_seconds)
             > max by (cluster, lock) (holdfast_job_last_success_timestamp_seconds)
+          and on (cluster, lock)
+            (holdfast_job_interval_seconds > 0 or time() - holdfast_job_last_failure_timestamp_seconds < 86400)
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.lock }}: the last run of the job failed"
