@@ -1,11 +1,11 @@
 /* A preload library that skews a program's clocks.
  *
- * CLOCKIO_FILE names a file of two 64-bit numbers, which a test may change at any time: the offset
+ * CLOCKIO_FILE names a file of 64-bit numbers, which a test may change at any time: the offset
  * of the wall clock in ns, and the drift of CLOCK_MONOTONIC and CLOCK_BOOTTIME in parts per million
- * (negative for a slow clock).
+ * (negative for a slow clock).  An optional third one is the time in ns that all clocks have skipped.
  *
- * The file is mapped, so reading a clock costs no system call.  The monotonic clocks never jump: a
- * new drift applies from their current value.  Absolute times for timerfd_settime(2) are converted
+ * The file is mapped, so reading a clock costs no system call.  A new drift applies from the current
+ * value of the monotonic clocks.  Absolute times for timerfd_settime(2) are converted
  * back to real time. */
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -24,6 +24,7 @@
 struct control {
     volatile int64_t wall_ns;
     volatile int64_t rate_ppm;
+    volatile int64_t skipped_ns;
 };
 
 static const struct control *control;
@@ -77,7 +78,7 @@ static int64_t ahead(int64_t now)
     }
     int64_t ns = ahead_ns + (now - since_ns) / 1000 * rate_ppm / 1000;
     (void)pthread_mutex_unlock(&mutex);
-    return ns;
+    return ns + control->skipped_ns;
 }
 
 static bool is_steady(clockid_t clock)
@@ -89,8 +90,8 @@ static bool is_steady(clockid_t clock)
 static void add(struct timespec *t, int64_t ns)
 {
     ns += (int64_t)t->tv_sec * SECOND_NS + t->tv_nsec;
-    if (ns < 0)
-        ns = 0;
+    if (ns <= 0)
+        ns = 1; /* The time 0 would disarm a timer. */
     t->tv_sec = ns / SECOND_NS;
     t->tv_nsec = ns % SECOND_NS;
 }
@@ -104,7 +105,7 @@ int clock_gettime(clockid_t clock, struct timespec *t)
     if (is_steady(clock))
         add(t, ahead(true_ns(CLOCK_MONOTONIC)));
     else if (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE)
-        add(t, control->wall_ns);
+        add(t, control->wall_ns + control->skipped_ns);
     return rc;
 }
 

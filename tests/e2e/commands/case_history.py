@@ -47,10 +47,12 @@ def each_ending_is_recorded(c, m, audit):
     with open(m.path("released"), "w") as f:
         fcntl.flock(f, fcntl.LOCK_EX)
         equal(columns(records(c, "released"), "end", "pid", "kind"), [("held", os.getpid(), "flock")], "present holds")
+        fcntl.flock(f, fcntl.LOCK_SH)
     for name, event in (("expired", "expire"), ("broken", "break"), ("released", "release")):
         line = audit.one(["1"], event=event, path=name)
         equal(columns(records(c, name), "end", "failed", "token"),
               [(name, name != "released", int(line["token"]))], name)
+    equal(columns(records(c, "released"), "mode", "downgraded"), [("exclusive", True)], "the downgraded lock")
     check(socket.gethostname() in records(c, "broken")[0]["broken_by"], "the record does not say who broke the lock")
 
 
@@ -69,8 +71,36 @@ def waiters_name_their_blocker(c, g, metric):
         check(metric(name, "deploy/web") > 0, f"{name} is 0")
     holder.end()
     equal(waiter.wait(60), 0, "exit status of the waiter")
-    first = c.cli_json("history", "--summary")["summary"][0]
-    equal((first["path"], first["waited_ms"] > 0), ("deploy/.holdfast", True), "the name with the longest wait")
+    equal({(row["path"], row["waited_ms"] > 0) for row in c.cli_json("history", "--summary")["summary"][:2]},
+          {("deploy/.holdfast", True), ("deploy/web", True)}, "the names with the longest waits")
+    equal(columns(records(c, "deploy/web"), "path", "exit_status", "failed", "stopped"),
+          [("deploy/.holdfast", 0, False, None), ("deploy/web", 143, False, True)], "the tree lock and the stopped job")
+
+
+def summary_counts_present_holds_and_all_waits(c):
+    def totals():
+        row, = c.cli_json("history", "--summary", "busy")["summary"]
+        return row
+
+    c.cli("acquire", "busy", "--ttl=10m")
+    equal(start_run(c, "--wait=300ms", "busy", "--", "true").wait(60), 75, "exit status")
+    first = totals()
+    check(first["n_holds"] == 1 and 0 < first["waited_ms"] <= first["held_ms"], f"after a timeout: {first}")
+    waiter = start_run(c, "busy", "--", "true")
+    wait_for("the present wait", 60, lambda: totals()["waited_ms"] > first["waited_ms"])
+    waiter.end()
+    equal(c.cli_json("history", "busy")["gaps"], [], "the gaps")
+
+
+def server_filters_the_records(g):
+    def names(query):
+        return [row["lock_id"] for row in g.get("/history?" + query).json["records"]]
+
+    equal(names("find=WHY+jobs"), ["jobs/a"], "the holds with both words")
+    equal(names("jobs=latest"), ["retried", "hangs", "deploy/.holdfast", "deploy/web", "jobs/a"], "the jobs")
+    equal(names("jobs=all&find=hangs"), ["hangs"] * 2, "the runs")
+    equal(names("jobs=all&path=busy") + names("since=1w&until=yesterday"), [], "other holds, and older ones")
+    equal(columns(g.get("/history?jobs=latest&path=jobs").json["records"], "alert"), [("failed",)], "the alert")
 
 
 def at_most_stops_all_descendants(c):
@@ -96,7 +126,8 @@ def pages_cover_all_records(c, g):
         found, cursor = found + page["records"], page["cursor"]
         equal(page["gaps"], [], "gaps")
     equal(columns(found, "lock_id", "token", "start"), columns(records(c), "path", "token", "start"), "records")
-    for query in ("since=soon", "at=1h&since=2h", "path=/a", "cursor=x", "other=1"):
+    for query in ("since=soon", "at=1h&since=2h", "path=/a", "cursor=x", "other=1", "since=1h&until=2h", "jobs=1",
+                  "jobs=latest&at=1h", "step=x", "find=" + "x" * 257):
         problem(g.get("/history?" + query), 400, "bad-request", query)
     equal(c.cli("history", "--since=soon", ok=False).returncode, 2, "exit status for an invalid time")
 
@@ -117,6 +148,8 @@ def main(t):
     waiters_name_their_blocker(c, g, metric)
     at_most_stops_all_descendants(c)
     release_on_failure_allows_one_success(c)
+    summary_counts_present_holds_and_all_waits(c)
+    server_filters_the_records(g)
     pages_cover_all_records(c, g)
 
 
