@@ -44,8 +44,9 @@
 #define BEST_TRY_MS   100
 #define HANDSHAKE_MS  5000 /* How long a node waits for a client's hello. */
 #define RECALL_MS     500  /* The configured nodes get this long, before recalled ones are tried. */
+#define LONG_TTL_MS   10000
 #define PREFETCH_MS   60000
-#define OPENING_MS    2000 /* Maximum pause of a proxy client's leader search for one handshake. */
+#define OPENING_MS    3000 /* Maximum pause of a proxy client's leader search for one handshake. */
 #define RELAY_WAIT_MS 10000u /* Minimum time to wait for a mount's proxy socket to reappear. */
 
 /* Input at this rate or above may be a backlog ahead of the pong, and pauses the ping timeouts. */
@@ -200,9 +201,15 @@ static void demote(struct client *c, struct client_peer *p)
 
 static uint64_t ping_limit_ns(const struct client_peer *p)
 {
-    /* All clients of a host are forwarded together.  Their handshakes delay each other's responses,
-     * and a new search would add more handshakes. */
-    return (p == &p->client->route.forwarded ? SILENT_MS : SUSPECT_MS) * NS_PER_MS;
+    /* All clients of a host are forwarded together, and cron starts them together.  Their handshakes
+     * delay each other's responses, and a new search would add more handshakes.  A short session has no
+     * time for such patience. */
+    const struct client *c = p->client;
+    bool is_starting = c->has_relay && p->serial == 1 && c->config.session_ttl_ms >= LONG_TTL_MS &&
+                       now_mono(c) - p->tried_mono_ns < HANDSHAKE_MS * NS_PER_MS;
+    if (is_starting)
+        return SILENT_MS * NS_PER_MS * 3 / 2;
+    return (p == &c->route.forwarded ? SILENT_MS : SUSPECT_MS) * NS_PER_MS;
 }
 
 static bool is_pong_late(const struct client_peer *p, uint64_t now)
