@@ -33,10 +33,10 @@ def live_through_a_week(clock, g):
         clock.skip_to(begin + hour * HOUR)
         for name, (hours, work, at_least, failures) in JOBS.items():
             if hour in hours:
-                equal(g.acquire(name, "cron", ttl=DAY, job="scheduled").status, 200, "acquire")
+                token = g.acquire(name, "cron", ttl=DAY, job="scheduled").json["token"]
                 outcome = "failed" if hour in failures else "succeeded"
-                equal(g.release(name, "cron", outcome=outcome, run_time=work * MINUTE, keep=at_least * MINUTE).status,
-                      200, "release")
+                equal(g.release(name, "cron", token=token, outcome=outcome, run_time=work * MINUTE,
+                                keep=at_least * MINUTE).status, 200, "release")
         for name in ["db/flush", *(f"orders/{hour}-{i}" for i in range(34))]:
             equal((g.acquire(name, "shop").status, g.release(name, "shop").status), (200, 200), "a hold")
     clock.skip_to(time.time())
@@ -75,7 +75,7 @@ def main(t):
     b.click(".lane:first-child .span")
     b.wait_text("#timeline-detail", "succeeded")
     check_layout(b, "busy")
-    b.run("location.hash = '#/?history=week&find=orders/0-33'")
+    b.run("location.hash = '#/?history=week&find=orders/1-33'")
     wait_count(b, ".lane", 1)
     b.run("location.hash = '#/jobs/?history=week'")
     wait_count(b, ".lane", len(JOBS))
