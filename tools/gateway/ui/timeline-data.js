@@ -29,8 +29,9 @@ export async function loadTimeline(path, period, search, signal) {
   const query = period.isFixed
     ? { ...scope, since: new Date(period.from).toISOString(), until: new Date(period.to).toISOString() }
     : { ...scope, since: `${length}ms` };
+  const step = `${Math.ceil(length / STEPS)}ms`;
   const load = async (filter, nPages, share) => {
-    const to = await eachPage({ ...query, ...filter, step: `${Math.ceil(length / STEPS)}ms` }, nPages, signal, (page) => {
+    const to = await eachPage({ ...query, ...filter, step }, nPages, signal, (page) => {
       for (const hold of page.records) data.holds.set(hold.token, hold);
       for (const gap of page.gaps) data.gaps.set(`${gap.reason} ${gap.share} ${gap.from}`, gap);
       data.completeSince = Math.max(data.completeSince, instant(page.complete_since));
@@ -46,6 +47,7 @@ export async function loadTimeline(path, period, search, signal) {
     await load({ jobs: "all" }, JOB_PAGES_MAX, "jobs");
     await load({ failed: true }, PAGES_MAX, "failures");
   }
-  if (path !== "" && !path.endsWith("/")) data.runs = (await historyPage({ ...query, limit: RUNS_MAX }, signal)).records;
+  if (path !== "" && !path.endsWith("/"))
+    data.runs = (await historyPage({ ...query, limit: RUNS_MAX }, signal)).records;
   return data;
 }

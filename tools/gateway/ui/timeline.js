@@ -213,7 +213,9 @@ export class Timeline {
     const concerns = ({ share }) =>
       share === "all" || (isJob ? share === "jobs" || (share === "frequent" && isFrequent) : share !== "jobs");
     return [
-      ...[...this.#data.gaps.values()].filter(concerns).map((gap) => part("gap", instant(gap.from) ?? 0, instant(gap.to) + 1)),
+      ...[...this.#data.gaps.values()]
+        .filter(concerns)
+        .map((gap) => part("gap", instant(gap.from) ?? 0, instant(gap.to) + 1)),
       latest?.alert === "overdue" && part("missing", instant(latest.start) + latest.interval_ms, now()),
       ...holds
         .filter((hold) => hold.duration_ms - runTime(hold) >= 1000)
@@ -234,7 +236,8 @@ export class Timeline {
       ? make("b", { class: "alert", text: latest.alert })
       : hasFailures && make("b", { class: "wrong", text: "failures" });
     const needsAge = latest && (latest.alert || holds.length === 0);
-    const age = needsAge && make("small", { class: "soft", text: `last ran ${span(now() - instant(latest.start))} ago` });
+    const age =
+      needsAge && make("small", { class: "soft", text: `last ran ${span(now() - instant(latest.start))} ago` });
     const bars = holds.map((hold, i) => this.#bar(hold, i === holds.length - 1));
     return make(
       "li",
