@@ -262,7 +262,9 @@ void node_history_serve(struct node *n)
         qs->is_foreign_queued = true;
     }
     for (unsigned i = qs->n; i-- > 0;) {
-        if (query_of(n, qs->request_ids[i]) == NULL) /* The client has disconnected. */
+        /* A client may have disconnected, and a relayed query must not wait for a file that hangs. */
+        if (qs->request_ids[i] == FROM_PEER ? history_status(n->history.history).is_failing
+                                            : query_of(n, qs->request_ids[i]) == NULL)
             finish(n, dequeue(qs, i), NULL);
     }
     if (qs->n == 0 || relay(n) || qs->searching != NULL)
