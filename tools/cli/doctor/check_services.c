@@ -70,8 +70,13 @@ static void check_node_address(struct doctor *d)
     host_node_deinit(&node);
 }
 
-static void report_not_enabled(struct doctor *d, const char *prefix, const char *name)
+/* If systemd cannot be asked, as in a chroot, systemctl fails without printing a state. */
+static void check_enabled(struct doctor *d, const char *prefix, const char *name)
 {
+    static const char is_disabled[] =
+        "! state=$(systemctl is-enabled \"$1$2\" 2>/dev/null) && [ \"$state\" ]";
+    if (host_run((const char *const[]){"sh", "-c", is_disabled, "sh", prefix, name, NULL}) != 0)
+        return;
     doctor_report(d, "not-enabled",
                   xasprintf("The service %s%s will not start after a reboot", prefix, name),
                   doctor_remedy("enable it", xasprintf("systemctl enable '%s%s'", prefix, name)));
@@ -80,14 +85,14 @@ static void report_not_enabled(struct doctor *d, const char *prefix, const char 
 static void check_next_boot(struct doctor *d)
 {
     struct mount_list list;
-    if (service_pid(SERVICE_NODE) != 0 && !service_control(SERVICE_NODE, "is-enabled", NULL))
-        report_not_enabled(d, "", "holdfastd");
-    if (service_pid(SERVICE_GATEWAY) != 0 && !service_control(SERVICE_GATEWAY, "is-enabled", NULL))
-        report_not_enabled(d, "", "holdfast-gateway");
+    if (service_pid(SERVICE_NODE) != 0)
+        check_enabled(d, "", "holdfastd");
+    if (service_pid(SERVICE_GATEWAY) != 0)
+        check_enabled(d, "", "holdfast-gateway");
     mount_list_read(&list);
     for (const struct listed_mount *m = list.all; m < list.all + list.n; m++) {
-        if (m->is_mounted && m->unit != NULL && !mount_unit_control(m, "is-enabled"))
-            report_not_enabled(d, MOUNT_UNIT, m->unit);
+        if (m->is_mounted && m->unit != NULL)
+            check_enabled(d, MOUNT_UNIT, m->unit);
         else if (m->unit == NULL && !m->is_in_fstab && strcmp(m->dir, HOST_MOUNT_POINT) == 0)
             doctor_report(
                 d, "not-enabled",
