@@ -94,16 +94,20 @@ void cert_client_init(struct cert_client *c, struct cli *cli, const char *dir, j
 
 void cert_client_ask_mount(struct cert_client *c)
 {
+    struct known_members known = known_members_read(c->dir);
     char *text = NULL;
     if (c->cli->cluster == NULL && probe_finish(probe_file(HOST_MOUNT_POINT "/.holdfast/members"),
                                                 &text, NULL) == PROBE_FINE) {
         for (char *rest = text; rest != NULL;) {
             char *value = strsep(&rest, " \n");
-            if (strcmp(strsep(&value, "="), "client") == 0)
-                add_list(c, value);
+            /* During an outage, the mount also lists removed nodes from its configuration. */
+            if (strcmp(strsep(&value, "="), "client") == 0 && value != NULL &&
+                !address_list_has(known.former, value))
+                add_address(c, value);
         }
     }
     free(text);
+    known_members_deinit(&known);
 }
 
 void cert_client_deinit(struct cert_client *c)
