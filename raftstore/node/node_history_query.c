@@ -10,6 +10,8 @@
 #include "raftstore/base/random.h"
 #include "raftstore/history/history.h"
 
+#include <assert.h>
+
 #define PRESENT_MAX 20000u     /* Most present holds that one query lists. */
 #define WAITS_MAX   4096u      /* A summary counts only the oldest present waits. */
 #define RELAY_MS    2000u      /* How long each node has before another one is asked as well. */
@@ -107,6 +109,7 @@ static void finish(struct node *n, uint64_t request_id, Hf__History *page)
 {
     struct node_history_queries *qs = &n->history.queries;
     if (request_id == FROM_PEER) {
+        assert(qs->foreign != NULL);
         node_history_send(n, qs->foreign->peer,
                           (Hf__HistoryCopy){.id = qs->foreign->id, .response = page});
         history_task_free(qs->foreign);

@@ -43,6 +43,13 @@ struct history_queue {
     TAILQ_HEAD(, history_request) waiting;
 };
 
+static const char *parse_time(struct bytes value, struct wall_time *ret)
+{
+    if (wall_time_parse(value, clock_wall_ns(clock_system()), ret) == 0)
+        return NULL;
+    return "since, until and at must be like 2026-12-30T03:00:00Z, or 8h for eight hours ago";
+}
+
 static const char *parse_filter(struct history_request *h, struct bytes name, struct bytes value)
 {
     uint64_t ms;
@@ -75,15 +82,12 @@ static const char *parse_filter(struct history_request *h, struct bytes name, st
 static const char *parse_parameter(void *arg, struct bytes name, struct bytes value)
 {
     struct history_request *h = arg;
-    struct wall_time *time = bytes_equal(name, bytes_str("at"))      ? &h->at
-                             : bytes_equal(name, bytes_str("since")) ? &h->since
-                             : bytes_equal(name, bytes_str("until")) ? &h->until
-                                                                     : NULL;
-    if (time != NULL)
-        return wall_time_parse(value, clock_wall_ns(clock_system()), time) < 0
-                   ? "since, until and at must be like 2026-12-30T03:00:00Z, or 8h for eight hours "
-                     "ago"
-                   : NULL;
+    if (bytes_equal(name, bytes_str("since")))
+        return parse_time(value, &h->since);
+    if (bytes_equal(name, bytes_str("until")))
+        return parse_time(value, &h->until);
+    if (bytes_equal(name, bytes_str("at")))
+        return parse_time(value, &h->at);
     if (bytes_equal(name, bytes_str("path"))) {
         value.size -= value.size > 0 && ((const char *)value.data)[value.size - 1] == '/';
         buf_set(&h->path, value);
