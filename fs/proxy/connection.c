@@ -43,6 +43,7 @@ void proxy_connection_unref(struct proxy_connection *l)
     proxy_requests_clear(l);
     free(l->nodes);
     buf_deinit(&l->hello);
+    free(l->host);
     free(l->user.groups);
     free(l);
 }
@@ -185,7 +186,7 @@ static int on_node_hello(struct proxy_connection *l, struct bytes body)
         learn_members(l->proxy, frame->hello->members, frame->hello->n_members);
         if (frame->hello->keeps_spares &&
             frame->hello->leader_id == WIRE_HELLO_SENDER(frame->hello))
-            proxy_spare_prepare(l->proxy, l->nodes[l->n_tried - 1].address);
+            proxy_spare_prepare(l->proxy, l->host, l->nodes[l->n_tried - 1].address);
     }
     arena_deinit(&arena);
     if (why != NULL) {
@@ -295,7 +296,7 @@ static void dial_next(struct proxy_connection *l, const char *why)
     struct address a;
     if (l->n_tried < l->n_nodes && address_parse(l->nodes[l->n_tried].address, &a) == 0) {
         const char *address = l->nodes[l->n_tried++].address;
-        struct stream *spare = why == NULL ? proxy_spare_take(l->proxy, address) : NULL;
+        struct stream *spare = why == NULL ? proxy_spare_take(l->proxy, l->host, address) : NULL;
         l->took_spare = spare != NULL;
         if (l->took_spare)
             (void)send_hello(l, spare); /* Cannot fail for a running stream. */
@@ -428,6 +429,7 @@ static void on_hello(struct proxy_connection *l, const Hf__ClientHello *h)
     frame.body_case = HF__CLIENT_FRAME__BODY_HELLO;
     frame.hello = &hello;
     pack_add_frame(&l->hello, &frame.base);
+    l->host = xstrdup(hello.host != NULL ? hello.host : "");
     stream_set_frame_bytes_max(l->near, FRAME_CLIENT_BYTES_MAX);
     stream_pause(l->near);
     find_node(l, h->member, !has_key);

@@ -46,7 +46,8 @@ struct proxy_node {
 
 struct proxy_spare {
     char address[300];
-    struct dial *dial;     /* NULL unless the connection is being made. */
+    char *host;        /* Owned.  Like any connection, it names one host from its first frame on. */
+    struct dial *dial; /* NULL unless the connection is being made. */
     struct stream *stream; /* NULL unless it is made. */
 };
 
@@ -119,6 +120,7 @@ struct proxy_connection {
     struct proxy_node *nodes; /* The nodes to try to connect to, in order. Owned. */
     unsigned n_nodes, n_tried;
     struct buf hello; /* The hello frame to send to the node. */
+    char *host;       /* Owned: the host that this frame names. */
     bool took_spare;  /* `far` was the spare connection, which may have died unnoticed. */
     bool greeted;     /* The handshake with the node is complete. */
     bool admitted;    /* The connection counts against the quota. */
@@ -163,10 +165,10 @@ void proxy_connection_pace(struct proxy_connection *l);
 /* ---- spare.c ---- */
 
 /* Make a spare connection to this node, unless there is one.  A failure is ignored. */
-void proxy_spare_prepare(struct proxy *r, const char *address);
+void proxy_spare_prepare(struct proxy *r, const char *host, const char *address);
 
-/* Return the spare connection if it leads to this node, or NULL.  The caller must start the stream. */
-struct stream *proxy_spare_take(struct proxy *r, const char *address);
+/* Return the spare connection from this host to this node, or NULL.  The caller must start the stream. */
+struct stream *proxy_spare_take(struct proxy *r, const char *host, const char *address);
 void proxy_spare_close(struct proxy *r);
 
 /* ---- legacy_clients.c ----------------------------------------------------------------------- */

@@ -9,6 +9,7 @@
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
+#include <stdlib.h>
 
 /* A node sends a frame before the client's hello only to refuse the connection. */
 static int on_frame(void *arg, struct bytes body)
@@ -38,28 +39,36 @@ static void on_dialed(void *arg, int status, struct stream *s)
     Hf__ClientHello hello = HF__CLIENT_HELLO__INIT;
     Hf__ClientFrame frame = HF__CLIENT_FRAME__INIT;
     hello.is_spare = true; /* It has no version, so a node that ignores this flag refuses it. */
+    hello.host = spare->host;
     frame.body_case = HF__CLIENT_FRAME__BODY_HELLO;
     frame.hello = &hello;
     pack_add_frame(stream_out(s), &frame.base);
     spare->stream = s;
 }
 
-void proxy_spare_prepare(struct proxy *r, const char *address)
+static bool connects(const struct proxy_spare *spare, const char *host, const char *address)
+{
+    return spare->host != NULL && strcmp(spare->host, host) == 0 &&
+           strcmp(spare->address, address) == 0;
+}
+
+void proxy_spare_prepare(struct proxy *r, const char *host, const char *address)
 {
     struct proxy_spare *spare = &r->spare;
     struct address a;
-    if ((spare->dial != NULL || spare->stream != NULL) && strcmp(spare->address, address) == 0)
+    if ((spare->dial != NULL || spare->stream != NULL) && connects(spare, host, address))
         return;
     proxy_spare_close(r);
     if (address_parse(address, &a) < 0 || a.is_unix)
         return;
     (void)snprintf(spare->address, sizeof spare->address, "%s", address);
+    spare->host = xstrdup(host);
     spare->dial = dial_start(&r->hub, &a, PROXY_DIAL_MS, on_dialed, spare);
 }
 
-struct stream *proxy_spare_take(struct proxy *r, const char *address)
+struct stream *proxy_spare_take(struct proxy *r, const char *host, const char *address)
 {
-    struct stream *s = strcmp(r->spare.address, address) == 0 ? r->spare.stream : NULL;
+    struct stream *s = connects(&r->spare, host, address) ? r->spare.stream : NULL;
     if (s != NULL)
         r->spare.stream = NULL;
     return s;
@@ -69,5 +78,6 @@ void proxy_spare_close(struct proxy *r)
 {
     dial_cancel(r->spare.dial);
     stream_close(r->spare.stream);
+    free(r->spare.host);
     r->spare = (struct proxy_spare){0};
 }
