@@ -76,7 +76,7 @@ def costly_permission_checks_divide_a_page(client):
 
 
 def too_many_holds_are_a_gap(client):
-    acquire(client, [f"more/{i}" for i in range(4000)])
+    acquire(client, [f"more/{i}" for i in range(12001)])  # With the earlier ones, these are 20,001.
     send_query(client, limit=1)
     equal([one(decode(gap), 1) for gap in receive_page(client).get(3, [])], [UNLISTED], "the reasons of the gaps")
 
