@@ -8,7 +8,6 @@
 #define POLL_NS  (20 * MS)
 #define FIXED_NS (4000 * MS) /* For timeouts, which do not depend on latencies. */
 #define ROUNDS   24u         /* Round trips with a sync: a few elections, and the first commit. */
-#define SICK_NS  (5000 * MS) /* See SICK NODES in holdfastd(8). */
 #define NEVER_NS (UINT64_C(1) << 52)
 
 enum phase { COLD, RESTARTED, REVERTED, PARTITIONED, CRIPPLED, DONE };
@@ -79,13 +78,9 @@ static void partition_followers(struct world *w, const struct node *leader)
 
 static bool has_successor(const struct world *w, const struct node *leader)
 {
-    /* A node of an older release cannot show which nodes it reaches.  In a partition, every quorum may
-     * need a follower that is so slow that it counts as sick. */
-    const struct lasting *l = &w->lasting;
+    /* A node of an older release cannot show which nodes it reaches. */
     for (unsigned i = 0; i < w->n_nodes; i++) {
-        bool is_sick =
-            i != leader->number && 2 * (l->disk_ns[i] + l->link_ns[leader->number][i]) >= SICK_NS;
-        if (w->nodes[i].level < LOCK_LEVEL_CHECKUPS || (is_sick && l->hub != NULL))
+        if (w->nodes[i].level < LOCK_LEVEL_CHECKUPS)
             return false;
     }
     for (unsigned i = 0; i < w->n_nodes; i++) {
