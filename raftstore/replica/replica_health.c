@@ -106,12 +106,15 @@ static bool is_voter(const struct replica *r, uint64_t id)
     return s != NULL && s->role == RAFT_VOTER;
 }
 
-/* Return true if a follower has stored the entry that this leader is late with. */
+/* Return true if a follower has stored the entry that this leader is late with, and its disk still
+ * works.  It may lag, because its link to this leader does not matter to a successor. */
 static bool can_store_vote(const struct replica *r, uint64_t id)
 {
     raft_index match = 0;
+    Hf__Health health = replica_health(r, id);
+    bool has_slow_link = health == HF__HEALTH__BEHIND && is_fresh(r, find_peer(r, id)->checkup_ns);
     return id != r->config.id && is_voter(r, id) && raft_match_index(&r->core, id, &match) == 0 &&
-           match >= r->health.stalled_index && health_is_good(replica_health(r, id));
+           match >= r->health.stalled_index && (health_is_good(health) || has_slow_link);
 }
 
 static bool reports_own_quorum(const struct replica *r, uint64_t from, const Hf__Checkup *m)
