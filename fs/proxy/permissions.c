@@ -2,6 +2,7 @@
 
 #include "raftstore/base/duration.h"
 #include "raftstore/base/lock_name.h"
+#include "raftstore/wire/command_fields.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -337,9 +338,23 @@ static bool names_only_paths(const Hf__Command *c)
         if (is_outside_tree(c->paths[i]))
             return false;
     }
-    return (c->parent_id | c->parent2_id | c->file_id | c->replaced_token | c->held_by.len |
-            c->held_token | c->entry_id | c->entry2_id | c->credentials.len | c->fences.len |
-            c->absent_owners.len | c->needs) == 0;
+    return true;
+}
+
+#define IS_SET_U32(field)   ((field) != 0)
+#define IS_SET_U64(field)   ((field) != 0)
+#define IS_SET_BYTES(field) ((field).len != 0)
+
+#define CHECK_ANY_USER(type, field)
+#define CHECK_PRIVILEGED(type, field) is_privileged |= IS_SET_##type(field);
+
+#define CHECK_FIELD(number, type, name, member, level, sender) CHECK_##sender(type, c->name)
+
+static bool has_privileged_field(const Hf__Command *c)
+{
+    bool is_privileged = c->base.n_unknown_fields != 0;
+    COMMAND_FIELDS(CHECK_FIELD)
+    return is_privileged;
 }
 
 bool proxy_allows_query(const Hf__Query *q)
@@ -353,9 +368,7 @@ bool proxy_allows_command(const Hf__Command *c, const char **ret_why)
     const uint32_t flags = LOCK_F_PARENTS | LOCK_F_ANYWHERE | LOCK_F_UNTOUCHED | LOCK_F_OWNER |
                            LOCK_F_NO_LESS | LOCK_F_ANY | LOCK_F_RELEASE | LOCK_F_CONFIRM;
     size_t n_paths_max = (c->flags & LOCK_F_ANY) != 0 ? LOCK_POOL_MAX : LOCK_PATHS_MAX;
-    bool known = c->base.n_unknown_fields == 0 && (c->flags & ~flags) == 0 && names_only_paths(c) &&
-                 c->subject.len == 0 && c->wait_id.len == 0 && c->handover == 0 &&
-                 c->adopter.len == 0 && c->request_id.len == 0;
+    bool known = !has_privileged_field(c) && (c->flags & ~flags) == 0 && names_only_paths(c);
     *ret_why = "through a mount's socket, only root or the mount's owner may send this request";
     switch (c->op) {
     case LOCK_OP_SESSION_OPEN:

@@ -1,5 +1,6 @@
 #include "raftstore/replica/translate.h"
 
+#include "raftstore/wire/command_fields.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -37,74 +38,29 @@ void translate_limits_out(const struct lock_limits *in, Hf__Limits *ret)
     ret->user_sessions_max = in->user_sessions_max;
 }
 
+static void translate_paths(const Hf__Command *command, struct lock_command *ret)
+{
+    ret->n_paths = (unsigned)command->n_paths;
+    for (size_t i = 0; i < command->n_paths; i++)
+        ret->paths[i] = pack_bytes(command->paths[i]);
+}
+
+#define COPY_U32(name, member)    ret->member = command->name
+#define COPY_U64(name, member)    ret->member = command->name
+#define COPY_BYTES(name, member)  ret->member = pack_bytes(command->name)
+#define COPY_PATHS(name, member)  translate_paths(command, ret)
+#define COPY_LIMITS(name, member) translate_limits(command->name, &ret->member)
+
+#define COPY(number, type, name, member, level, sender) COPY_##type(name, member);
+
 int translate_command(const Hf__Command *command, struct lock_command *ret)
 {
     if (lock_op_info(command->op) == NULL ||
         command->n_paths > translate_paths_max(command->op, command->flags))
         return -EINVAL;
-    *ret = (struct lock_command){
-        .op = (enum lock_op)command->op,
-        .flags = command->flags,
-        .session_id = command->session_id,
-        .seq = command->seq,
-        .ack_seq = command->ack_seq,
-        .n_paths = (unsigned)command->n_paths,
-        .owner = pack_bytes(command->owner),
-        .token = command->token,
-        .mode = (enum lock_mode)command->mode,
-        .kind = (enum lock_kind)command->kind,
-        .start = command->start,
-        .end = UINT64_MAX - command->end_inverted,
-        .ttl_ms = command->ttl_ms,
-        .wait_ms = command->wait_ms,
-        .lock_delay_ms = command->lock_delay_ms,
-        .agent = command->agent,
-        .cancel_seq = command->cancel_seq,
-        .note = pack_bytes(command->note),
-        .host = pack_bytes(command->host),
-        .pid = command->pid,
-        .uid = command->uid,
-        .gid = command->gid,
-        .perm = command->perm,
-        .term = command->term,
-        .node_id = command->node_id,
-        .epoch = command->epoch,
-        .limit = command->limit,
-        .count = command->count,
-        .mtime_ns = command->mtime_ns,
-        .level = command->level,
-        .parent_id = command->parent_id,
-        .parent2_id = command->parent2_id,
-        .file_id = command->file_id,
-        .replaced_token = command->replaced_token,
-        .subject = pack_bytes(command->subject),
-        .names = {pack_bytes(command->user), pack_bytes(command->program)},
-        .job = command->job,
-        .outcome = command->outcome,
-        .run_ms = command->run_ms,
-        .handover = command->handover,
-        .adopter = pack_bytes(command->adopter),
-        .request_id = pack_bytes(command->request_id),
-        .target_session = command->target_session,
-        .session_number = command->session_number,
-        .after_seq = command->after_seq,
-        .held_by = pack_bytes(command->held_by),
-        .held_token = command->held_token,
-        .known_index = command->known_index,
-        .fences = pack_bytes(command->fences),
-        .absent_owners = pack_bytes(command->absent_owners),
-        .entry_id = command->entry_id,
-        .entry2_id = command->entry2_id,
-        .credentials = pack_bytes(command->credentials),
-        .needs = command->needs,
-        .wait_id = pack_bytes(command->wait_id),
-        .ticket = command->ticket,
-        .wait_ttl_ms = command->wait_ttl_ms,
-        .cursor = command->cursor,
-    };
-    for (size_t i = 0; i < command->n_paths; i++)
-        ret->paths[i] = pack_bytes(command->paths[i]);
-    translate_limits(command->limits, &ret->limits);
+    *ret = (struct lock_command){0};
+    COMMAND_FIELDS(COPY)
+    ret->end = UINT64_MAX - ret->end;
     return 0;
 }
 

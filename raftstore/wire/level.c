@@ -1,6 +1,7 @@
 #include "raftstore/wire/level.h"
 
 #include "raftstore/base/protocol.h"
+#include "raftstore/wire/command_fields.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -67,68 +68,8 @@ static const uint8_t effect_levels[] = {
 };
 
 /* Feature level of each Command field, indexed by its number in holdfast.proto. */
-static const uint8_t field_levels[] = {
-    [1] = SINCE(0),  /* Command.op: the operation to execute. */
-    [2] = SINCE(0),  /* Command.flags: a mask of WIRE_F_* options. */
-    [3] = SINCE(0),  /* Command.session_id: the client's session. */
-    [4] = SINCE(0),  /* Command.seq: sequence number, to detect retries. */
-    [5] = SINCE(0),  /* Command.ack_seq: acknowledges results up to this sequence number. */
-    [6] = SINCE(0),  /* Command.paths: the locks or files to act on. */
-    [7] = SINCE(0),  /* Command.owner: name of the lock owner. */
-    [8] = SINCE(0),  /* Command.token: fencing token of the hold to act on. */
-    [9] = SINCE(0),  /* Command.mode: shared or exclusive. */
-    [10] = SINCE(0), /* Command.kind: how the lock is acquired (flock, O_EXCL, ...). */
-    [11] = SINCE(0), /* Command.start: first byte of the range. */
-    [12] = SINCE(0), /* Command.end_inverted: UINT64_MAX minus the last byte of the range. */
-    [13] = SINCE(0), /* Command.ttl_ms: lifetime of the lease or session. */
-    [14] = SINCE(0), /* Command.wait_ms: how long to wait for the lock. */
-    [15] = SINCE(0), /* Command.lock_delay_ms: pause in grants after the lease expires. */
-    [16] = SINCE(0), /* Command.agent: the client thread, for deadlock detection. */
-    [17] = SINCE(0), /* Command.cancel_seq: sequence number of the request to cancel. */
-    [18] = SINCE(0), /* Command.note: text to attach to a hold, or data to write. */
-    [19] = SINCE(0), /* Command.host: host name of the client or node. */
-    [20] = SINCE(0), /* Command.pid: id of the requesting process. */
-    [21] = SINCE(0), /* Command.uid: the file's owner. */
-    [22] = SINCE(0), /* Command.gid: the file's group. */
-    [23] = SINCE(0), /* Command.perm: the file's permission bits. */
-    [24] = SINCE(0), /* Command.term: Raft term of a new leader. */
-    [25] = SINCE(0), /* Command.node_id: the cluster node that sent the command. */
-    [26] = SINCE(0), /* Command.limits: new limits for the lock table. */
-    [27] = SINCE(0), /* Command.epoch: lower bound for new fencing tokens. */
-    [28] = SINCE(0), /* Command.limit: maximum holders of a semaphore. */
-    [29] = SINCE(0), /* Command.mtime_ns: the file's modification time. */
-    [30] = SINCE(1), /* Command.level: the cluster's new feature level. */
-    [31] = SINCE(4), /* Command.parent_id: id of the directory of the first path. */
-    [32] = SINCE(4), /* Command.parent2_id: id of the directory of the second path. */
-    [33] = SINCE(4), /* Command.file_id: id of the file to act on. */
-    [34] = SINCE(4), /* Command.replaced_token: the caller's lease on a rename's destination. */
-    [35] = SINCE(5), /* Command.subject: the HTTP gateway user whose quotas apply. */
-    [36] = SINCE(6), /* Command.user: name of the requesting user. */
-    [37] = SINCE(6), /* Command.program: name of the requesting program. */
-    [38] = SINCE(8), /* Command.wait_id: name of a wait lease. */
-    [39] = SINCE(8), /* Command.ticket: a waiter of that wait lease. */
-    [40] = SINCE(8), /* Command.wait_ttl_ms: lifetime of that wait lease. */
-    [41] = SINCE(8), /* Command.cursor: acknowledges the tickets of finished waiters. */
-    [45] = SINCE(8), /* Command.fences: the locks that a change relies on. */
-    [46] = SINCE(8), /* Command.absent_owners: owners that must not hold or await the target. */
-    [47] = SINCE(8), /* Command.count: how many locks of a pool to acquire. */
-    [49] = SINCE(7), /* Command.target_session: the session that a break ends. */
-    [50] = SINCE(6), /* Command.session_number: open a session and acquire in one command. */
-    [51] = SINCE(7), /* Command.after_seq: the command that must run first. */
-    [52] = SINCE(7), /* Command.known_index: fail if a lock of the session was broken since. */
-    [53] = SINCE(7), /* Command.held_by: the owner that must hold the target. */
-    [54] = SINCE(7), /* Command.held_token: the lease that must exist. */
-    [55] = SINCE(7), /* Command.entry_id: the file or directory that the first path must name. */
-    [56] = SINCE(7), /* Command.entry2_id: the only entry that a rename may replace. */
-    [57] = SINCE(7), /* Command.credentials: the user whose access the lock table checks. */
-    [58] = SINCE(7), /* Command.needs: the access that this user must have. */
-    [59] = SINCE(9), /* Command.job: the requester is a job. */
-    [60] = SINCE(9), /* Command.outcome: the result of that job. */
-    [61] = SINCE(9), /* Command.run_ms: the duration of that job. */
-    [62] = SINCE(9), /* Command.handover: adopt, detach or finish a lease. */
-    [63] = SINCE(9), /* Command.adopter: the process that has adopted it. */
-    [64] = SINCE(9), /* Command.request_id: recognizes a repeated release. */
-};
+#define FIELD_LEVEL(number, type, name, member, level, sender) [number] = SINCE(level),
+static const uint8_t field_levels[] = {COMMAND_FIELDS(FIELD_LEVEL)};
 
 static uint32_t look_up(const uint8_t *levels, size_t n, uint64_t at)
 {

@@ -9,7 +9,7 @@
  * meaning of a command also needs a level, which the state machine checks with lock_level().
  *
  * A new op is one row in base/protocol.c, and its handler in lock/step.c.
- * To add a flag or field, enter its level in level.c; a unit test fails otherwise.  The first
+ * A new flag needs a row in level.c, and a new field one in command_fields.h.  The first
  * addition in a release starts a new level: raise LEVEL_NEWEST and enter the release in level.c. */
 #ifndef HOLDFAST_WIRE_LEVEL_H
 #define HOLDFAST_WIRE_LEVEL_H
