@@ -330,7 +330,7 @@ static int run_check(struct program *p)
 
 static int run_remount(struct program *p)
 {
-    int r = mount_point_remount(p->dir, bytes_of(p->options.fuse.data, p->options.fuse.size));
+    int r = mount_point_remount(p->dir, buf_bytes(&p->options.fuse));
     if (r == 0)
         return 0;
     (void)fprintf(stderr, "mount.holdfast: %s: %s\n", p->dir,

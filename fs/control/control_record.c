@@ -43,13 +43,13 @@ static void pack_handle(const struct saved *s, struct buf *out)
     m.file = h->file;
     m.path = pack_binary(bytes_str(h->path != NULL ? h->path : ""));
     if (h->text.size <= TEXT_BYTES_MAX) {
-        m.text = pack_binary(bytes_of(h->text.data, h->text.size));
+        m.text = pack_binary(buf_bytes(&h->text));
         m.has_text = h->has_text;
     }
     m.next = h->reader.next;
     m.shift = h->reader.shift;
     m.mid_line = h->reader.mid_line;
-    m.gap = pack_binary(bytes_of(h->reader.gap.data, h->reader.gap.size));
+    m.gap = pack_binary(buf_bytes(&h->reader.gap));
     m.gap_at = h->reader.gap_at;
     m.poll = h->poll_number;
     m.node = h->node;
@@ -65,7 +65,7 @@ static void pack_events(const struct saved *s, struct buf *out)
     Saved__ControlEvents m = SAVED__CONTROL_EVENTS__INIT;
     event_log_last(&e->log, LAST_BYTES, &lines);
     m.end = e->log.end;
-    m.lines = pack_binary(bytes_of(lines.data, lines.size));
+    m.lines = pack_binary(buf_bytes(&lines));
     m.time_ms = e->time_ms;
     m.count = e->n_lines;
     pack_add(out, &m.base);

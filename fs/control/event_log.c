@@ -127,7 +127,7 @@ void event_log_read(const struct event_log *l,
         in_gap = true;
     }
     if (in_gap)
-        add_from(bytes_of(r->gap.data, r->gap.size), (size_t)(offset - r->gap_at), &left, out);
+        add_from(buf_bytes(&r->gap), (size_t)(offset - r->gap_at), &left, out);
     while (left > 0) {
         struct bytes kept = piece(l, offset + r->shift + (size - left));
         if (kept.size == 0)

@@ -36,7 +36,7 @@ static void set_wants_wakeup(struct control_handle *h, bool wants_wakeup)
 static void add_line(struct control *c, const struct buf *line)
 {
     struct control_handle *h;
-    event_log_add(&c->events.log, bytes_of(line->data, line->size));
+    event_log_add(&c->events.log, buf_bytes(line));
     c->events.time_ms = control_wall_ms();
     c->events.n_lines++;
     saved_changed(&c->fs->saved, &c->events.saved);

@@ -97,7 +97,7 @@ void control_open_done(fuse_req_t req, struct control_handle *h, const struct bu
         control_handle_attach(h, snapshot);
         /* With a cached size of 0, sendfile would send no READ and report an empty file. */
         report_snapshot_attach(snapshot, &h->snapshot,
-                               error == 0 ? bytes_of(text->data, text->size) : bytes_str("\n"));
+                               error == 0 ? buf_bytes(text) : bytes_str("\n"));
     }
     control_handle_changed(h);
     report_snapshot_publish(snapshot, h->control->fs, h->node, on_published, h);

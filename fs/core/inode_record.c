@@ -41,7 +41,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.name_ownership = i->has_name_ownership;
     m.other_ownership = i->had_other_ownership;
     m.narrow = !i->is_wide;
-    m.snapshot = pack_binary(bytes_of(i->snapshot.text.data, i->snapshot.text.size));
+    m.snapshot = pack_binary(buf_bytes(&i->snapshot.text));
     pack_add(out, &m.base);
 }
 

@@ -27,7 +27,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.version = (char *)(uintptr_t)version_text();
     m.began_boot_ns = life->began_boot_ns;
     m.restarts = life->n_restarts;
-    m.init = pack_binary(bytes_of(life->init.data, life->init.size));
+    m.init = pack_binary(buf_bytes(&life->init));
     m.nonce = life->fs->namer.nonce;
     m.lockers = life->counters[MOUNT_RECORD_LOCKERS].ahead;
     m.free_locks = life->counters[MOUNT_RECORD_FREE_LOCKS].ahead;

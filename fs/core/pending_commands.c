@@ -32,8 +32,8 @@ static void add(struct pending_commands *all, const struct client_claimable *fou
 {
     struct buf packed = BUF_INIT; /* Copy the command: the client library's copy is short-lived. */
     pack_add(&packed, &found->command->base);
-    const Hf__Command *command = (const Hf__Command *)pack_parse(
-        &all->arena, &hf__command__descriptor, bytes_of(packed.data, packed.size));
+    const Hf__Command *command =
+        (const Hf__Command *)pack_parse(&all->arena, &hf__command__descriptor, buf_bytes(&packed));
     buf_deinit(&packed);
     if (command == NULL || command->n_paths == 0)
         return;

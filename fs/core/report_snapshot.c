@@ -30,7 +30,7 @@ void report_snapshot_detach(struct report_snapshot **reader)
 
 struct bytes report_snapshot_text(const struct report_snapshot *s)
 {
-    return s != NULL ? bytes_of(s->text.data, s->text.size) : bytes_str("");
+    return s != NULL ? buf_bytes(&s->text) : bytes_str("");
 }
 
 /* Make the kernel discard the attributes of all responses that are in flight.  The negative offset

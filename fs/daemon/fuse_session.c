@@ -59,7 +59,7 @@ static void on_fuse_log(enum fuse_log_level level, const char *format, va_list a
     enum log_level ours = level <= FUSE_LOG_ERR       ? LOG_LEVEL_ERROR
                           : level <= FUSE_LOG_WARNING ? LOG_LEVEL_WARN
                                                       : LOG_LEVEL_DEBUG;
-    log_line(ours, "libfuse", "text=%s", log_quote(bytes_of(text.data, text.size)));
+    log_line(ours, "libfuse", "text=%s", log_quote(buf_bytes(&text)));
     buf_deinit(&text);
 }
 
@@ -504,7 +504,7 @@ int fuse_channel_adopt(struct fuse_channel *c,
     if (r < 0)
         return r;
     c->greeting = true;
-    dispatch(c, bytes_of(fs->life.init.data, fs->life.init.size));
+    dispatch(c, buf_bytes(&fs->life.init));
     c->greeting = false;
     fs->on_init(fs->arg);
     return 0;

@@ -17,7 +17,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.lost = h->lost;
     m.converts = referent_is(h, REFERENT_CONVERTING);
     m.of_file = h->referent.scope == SCOPE_FILE;
-    m.credentials = pack_binary(bytes_of(h->credentials.data, h->credentials.size));
+    m.credentials = pack_binary(buf_bytes(&h->credentials));
     m.creator = h->is_creator;
     m.unlinked = referent_is_removed(h);
     m.released = referent_is(h, REFERENT_RELEASED);
@@ -28,12 +28,12 @@ static void pack(const struct saved *s, struct buf *out)
     m.perm = h->ownership.perm;
     m.seen = h->seen;
     m.seen_index = h->seen_index;
-    m.report = pack_binary(bytes_of(h->report.data, h->report.size));
+    m.report = pack_binary(buf_bytes(&h->report));
     m.has_report = h->has_report;
     m.report_start = h->report_start;
     m.line_state = h->line.state;
-    m.line_text = pack_binary(bytes_of(h->line.text.data, h->line.text.size));
-    m.line_note = pack_binary(bytes_of(h->line.note.data, h->line.note.size));
+    m.line_text = pack_binary(buf_bytes(&h->line.text));
+    m.line_note = pack_binary(buf_bytes(&h->line.note));
     m.line_end = h->line.end;
     m.line_writer = h->line_writer;
     m.heirs = h->heirs.pids.ids;

@@ -13,8 +13,7 @@
 
 static bool allows(const struct buf *credentials, struct ownership o, uint32_t needs)
 {
-    return credentials_allow(bytes_of(credentials->data, credentials->size), o.uid, o.gid, o.perm,
-                             needs);
+    return credentials_allow(buf_bytes(credentials), o.uid, o.gid, o.perm, needs);
 }
 
 /* Append the caller's credentials.  If /proc hides the groups, the access `needs` that the kernel
@@ -43,8 +42,7 @@ static bool is_checked(const struct inode *i)
 
 static uid_t uid_of(const struct buf *credentials)
 {
-    return credentials->size > 0 ? credentials_id(bytes_of(credentials->data, credentials->size), 0)
-                                 : 0;
+    return credentials->size > 0 ? credentials_id(buf_bytes(credentials), 0) : 0;
 }
 
 /* Return true if the user has a descriptor that created the inode's name and has the access
@@ -166,7 +164,7 @@ void name_access_require(const struct handle *h, uint32_t needs, Hf__Command *co
 {
     if (h->credentials.size == 0 || cluster_lacks_preconditions(h->fs))
         return;
-    command->credentials = pack_binary(bytes_of(h->credentials.data, h->credentials.size));
+    command->credentials = pack_binary(buf_bytes(&h->credentials));
     command->needs = needs | ((h->granted & needs) == needs ? NEEDS_IF_REPLACED : 0);
 }
 

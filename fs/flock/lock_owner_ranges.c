@@ -22,8 +22,7 @@ static void put_record(const struct lock_owner *l, struct byte_range *r)
     m.range = &range;
     saved->packed.size = 0;
     pack_add(&saved->packed, &m.base);
-    records_put(saved->records, &r->place, SAVED_RANGE,
-                bytes_of(saved->packed.data, saved->packed.size));
+    records_put(saved->records, &r->place, SAVED_RANGE, buf_bytes(&saved->packed));
 }
 
 static void remove_record(void *records, struct byte_range *r)

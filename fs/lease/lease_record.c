@@ -41,7 +41,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.is_published = h->is_published;
     m.is_private = h->is_private;
     m.draft_state = (uint32_t)h->draft_state;
-    m.draft = pack_binary(bytes_of(h->draft.data, h->draft.size));
+    m.draft = pack_binary(buf_bytes(&h->draft));
     m.grace_ms = h->grace_ms;
     m.uid = h->uid;
     m.moved_index = h->moved_index;

@@ -147,7 +147,7 @@ void lease_acquire_fill(const struct fuse_request *r,
     struct fs *fs = r->fs;
     owner_format(&fs->namer, process, r->unique, owner);
     command->op = LOCK_OP_ACQUIRE;
-    command->owner = pack_binary(bytes_of(owner->data, owner->size));
+    command->owner = pack_binary(buf_bytes(owner));
     command->mode = LOCK_EXCLUSIVE;
     command->ttl_ms = fs->options->ttl_ms;
     command->lock_delay_ms = fs->options->grace_ms;

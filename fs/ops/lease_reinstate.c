@@ -172,7 +172,7 @@ static void send_command(uv_timer_t *timer)
     command.gid = s->handle->ownership.gid;
     command.perm = s->handle->ownership.perm;
     if (s->note != NULL)
-        command.note = pack_binary(bytes_of(s->note->data, s->note->size));
+        command.note = pack_binary(buf_bytes(s->note));
     int error = cluster_request(s->request, &command, on_result, s);
     buf_deinit(&owner);
     if (error != 0)

@@ -293,7 +293,7 @@ static void lease_change_send(struct lease_change *a)
     if (command.op == LOCK_OP_RENEW && command.mtime_ns == 0 && !cluster_lacks_ids(fs))
         /* An explicit renewal updates the file's mtime, unlike an automatic one. */
         command.mtime_ns = clock_wall_ns(clock_system());
-    command.note = pack_binary(bytes_of(a->note.data, a->note.size));
+    command.note = pack_binary(buf_bytes(&a->note));
     struct lease *h = lease_change_hold(a);
     if (a->command.verb == COMMAND_RELEASE && fs->options->release_async && h != NULL &&
         !a->others) {
@@ -656,7 +656,7 @@ void lease_change_start(fuse_req_t req,
     a->to = command->to != NULL ? xstrdup(command->to) : NULL;
     a->command = *command;
     buf_add(&a->note, command->note.data, command->note.size);
-    a->command.note = bytes_of(a->note.data, a->note.size);
+    a->command.note = buf_bytes(&a->note);
     a->on_done = on_done;
     a->context = context;
     if (a->command.token != 0) {

@@ -329,7 +329,7 @@ void ops_setattr_dir(
     struct buf credentials = BUF_INIT;
     if ((to_set & ours) != 0 && !cluster_lacks_preconditions(fuse_request_fs(req))) {
         name_access_caller(req, inode, NEEDS_OWNER, &credentials);
-        command.credentials = pack_binary(bytes_of(credentials.data, credentials.size));
+        command.credentials = pack_binary(buf_bytes(&credentials));
         command.needs = NEEDS_OWNER;
     }
     dir_start(req, &target, &command, ERRNO_DIRECTORY, inode->number);

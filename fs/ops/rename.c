@@ -246,7 +246,7 @@ static void require_entries(struct file_change *c, const struct names *n, Hf__Co
         command->entry2_id = replaced != 0 ? replaced : LOCK_NO_ENTRY;
         struct access_user user = {.uid = uid, .gid = c->request.caller.gid};
         user_access_credentials(&user, &c->credentials);
-        command->credentials = pack_binary(bytes_of(c->credentials.data, c->credentials.size));
+        command->credentials = pack_binary(buf_bytes(&c->credentials));
     }
 }
 
@@ -273,7 +273,7 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
     command.op = LOCK_OP_RENAME;
     command.flags = LOCK_F_FILE | (n->replaces ? LOCK_F_REPLACE : 0);
     command.flags |= name_lock_follow_flag(fs, &n->to, fs_entry_at(fs, n->to.path), NULL);
-    command.absent_owners = pack_binary(bytes_of(absent_owners.data, absent_owners.size));
+    command.absent_owners = pack_binary(buf_bytes(&absent_owners));
     command.replaced_token = replaced != NULL ? replaced->token : 0;
     if (lease != NULL) {
         command.token = lease->token;

@@ -55,7 +55,7 @@ static void on_report(void *arg, const struct client_reply *reply)
         buf_add(&text, node->file->text.data, node->file->text.len);
     else if (h->seen != 0)
         buf_add(&text, REPORT_SNAPSHOT_GONE.data, REPORT_SNAPSHOT_GONE.size);
-    report_snapshot_attach(&h->inode->snapshot, &h->snapshot, bytes_of(text.data, text.size));
+    report_snapshot_attach(&h->inode->snapshot, &h->snapshot, buf_bytes(&text));
     buf_deinit(&text);
     inode_changed(h->inode);
     handle_changed(h);

@@ -140,7 +140,7 @@ void file_change_require(struct file_change *c, uint32_t needs, Hf__Command *com
     } else if (!cluster_lacks_preconditions(c->request.fs)) {
         if (c->credentials.size == 0)
             name_access_caller(c->request.req, c->inode, needs, &c->credentials);
-        command->credentials = pack_binary(bytes_of(c->credentials.data, c->credentials.size));
+        command->credentials = pack_binary(buf_bytes(&c->credentials));
         command->needs = needs;
     }
     if (command->credentials.len > 0 &&
@@ -245,7 +245,7 @@ void file_change_send(struct file_change *c, Hf__Command *command)
             file_change_check_overwrite(c->inode);
     }
     if (c->text.size > 0)
-        command->note = pack_binary(bytes_of(c->text.data, c->text.size));
+        command->note = pack_binary(buf_bytes(&c->text));
     int error = cluster_request(&c->request, command, on_response, c);
     if (error != 0)
         file_change_end(c, error);

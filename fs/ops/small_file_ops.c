@@ -52,8 +52,8 @@ static void on_written(struct file_change *c, int error)
         if (request != NULL)
             (void)fs_reply_write(request, c->context);
     } else if (has_missed_rename(c)) {
-        small_file_ops_write(fuse_request_hand_over(&c->request), c->handle,
-                             bytes_of(c->text.data, c->text.size), c->offset, c->offset < 0);
+        small_file_ops_write(fuse_request_hand_over(&c->request), c->handle, buf_bytes(&c->text),
+                             c->offset, c->offset < 0);
     } else if ((c->code == LOCK_CONFLICT ||
                 (c->code == LOCK_NOT_FOUND && inode_is_lease(c->inode))) &&
                !fs->options->files && fuse_request_waiting(&c->request)) {
@@ -63,7 +63,7 @@ static void on_written(struct file_change *c, int error)
          * as that lease's note instead of as file content. */
         struct written_command note = {.verb = COMMAND_NOTE,
                                        .only = is_of_lease ? c->inode->id : 0,
-                                       .note = bytes_of(c->text.data, c->text.size)};
+                                       .note = buf_bytes(&c->text)};
         lease_change_start(fuse_request_hand_over(&c->request), &target, c->handle, &note,
                            c->context, on_noted);
     } else if (c->code == LOCK_CONFLICT) {

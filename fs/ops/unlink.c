@@ -110,7 +110,7 @@ remove_file(fuse_req_t req, const struct target *name, fuse_ino_t parent, uint64
                         : holder == NULL && !fs->options->files ? LOCK_F_UNLOCKED
                                                                 : 0;
         command.flags |= name_lock_follow_flag(fs, name, file_id, &absent_owners);
-        command.absent_owners = pack_binary(bytes_of(absent_owners.data, absent_owners.size));
+        command.absent_owners = pack_binary(buf_bytes(&absent_owners));
         if (unlocks || (holder != NULL && !fs->options->files))
             command.held_by = pack_binary(bytes_str(holder->text));
     }

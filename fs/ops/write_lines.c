@@ -24,7 +24,7 @@ static struct bytes skip(struct bytes text, size_t n)
 
 static struct bytes text_of(const struct buf *b)
 {
-    return skip(bytes_of(b->data, b->size), 0);
+    return skip(buf_bytes(b), 0);
 }
 
 static bool starts_with(struct bytes text, struct bytes prefix)
@@ -112,7 +112,7 @@ static void add_note(struct write_plan *p, struct bytes text, bool is_repeat)
     } else if (!is_repeat || !bytes_equal(text_of(&note), text_of(&p->next.note))) {
         p->next.note.size = 0;
         buf_add(&p->next.note, note.data, note.size);
-        add_step(p, (struct written_command){.note = bytes_of(note.data, note.size)});
+        add_step(p, (struct written_command){.note = buf_bytes(&note)});
         return;
     }
     buf_deinit(&note);

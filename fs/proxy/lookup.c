@@ -113,8 +113,7 @@ static void learn_owners(struct proxy_pending_lookup *a, const Hf__Node *node)
     for (size_t i = 0; i < node->n_holds; i++)
         learn_uid(a->fact, u, node->holds[i]->uid);
     for (size_t i = 0; i < node->n_waiters; i++)
-        if (bytes_equal(pack_bytes(node->waiters[i]->owner),
-                        bytes_of(a->owner.data, a->owner.size)))
+        if (bytes_equal(pack_bytes(node->waiters[i]->owner), buf_bytes(&a->owner)))
             learn_uid(a->fact, u, node->waiters[i]->uid);
     if (node->waiters_total > node->n_waiters)
         a->fact->status = -EOVERFLOW; /* The list of waiters is truncated. */
@@ -149,7 +148,7 @@ static int send_query(struct proxy_pending_lookup *a)
     query.token = a->token;
     query.brief = question == PROXY_LOOKUP_PATH;
     query.own = question == PROXY_LOOKUP_OWNER;
-    query.owner = pack_binary(bytes_of(a->owner.data, a->owner.size));
+    query.owner = pack_binary(buf_bytes(&a->owner));
     return client_query(a->check->link->proxy->fs->client, &query, QUERY_TIMEOUT_MS, false,
                         on_response, a);
 }

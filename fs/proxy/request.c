@@ -35,7 +35,7 @@ forward_command(struct proxy_connection *l, const Hf__ClientFrame *frame, const 
     pack_add(&packed, &c->base);
     out.id = frame->id;
     out.body_case = HF__CLIENT_FRAME__BODY_COMMAND;
-    out.command = pack_binary(bytes_of(packed.data, packed.size));
+    out.command = pack_binary(buf_bytes(&packed));
     out.trace = frame->trace;
     pack_add_frame(stream_out(l->far), &out.base);
     buf_deinit(&packed);
@@ -123,7 +123,7 @@ static void forward_history(struct proxy_connection *l, Hf__ClientFrame *frame)
 {
     struct buf credentials = BUF_INIT;
     user_access_credentials(&l->user, &credentials);
-    frame->query->credentials = pack_binary(bytes_of(credentials.data, credentials.size));
+    frame->query->credentials = pack_binary(buf_bytes(&credentials));
     pack_add_frame(stream_out(l->far), &frame->base);
     buf_deinit(&credentials);
 }
@@ -182,7 +182,7 @@ static void settle_command(struct proxy_connection *l,
     /* A file can be created after the lookups, so the lock table checks again. */
     if (checked->op == LOCK_OP_ACQUIRE && !cluster_lacks_preconditions(l->proxy->fs)) {
         user_access_credentials(&l->user, &credentials);
-        c->credentials = pack_binary(bytes_of(credentials.data, credentials.size));
+        c->credentials = pack_binary(buf_bytes(&credentials));
         c->needs = NEEDS_LOCK;
     }
     if (checked == c) {

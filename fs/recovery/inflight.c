@@ -205,7 +205,7 @@ static void put_request(struct inflight *in, struct waiting *w, struct bytes mes
     in->packed.size = 0;
     buf_add(&in->packed, &w->head, sizeof w->head);
     buf_add(&in->packed, message.data, message.size);
-    records_put(in->records, &w->place, SAVED_REQUEST, bytes_of(in->packed.data, in->packed.size));
+    records_put(in->records, &w->place, SAVED_REQUEST, buf_bytes(&in->packed));
 }
 
 void inflight_done(struct inflight *in)
@@ -266,7 +266,7 @@ static void put_reply(struct inflight *in, struct reply *a)
     in->packed.size = 0;
     buf_add(&in->packed, &a->grant, sizeof a->grant);
     buf_add(&in->packed, in->out.data + a->offset, a->size);
-    records_put(in->records, &a->place, SAVED_REPLY, bytes_of(in->packed.data, in->packed.size));
+    records_put(in->records, &a->place, SAVED_REPLY, buf_bytes(&in->packed));
 }
 
 static void end_request(struct inflight *in, uint64_t unique)
@@ -354,7 +354,7 @@ static void refuse(struct inflight *in,
     in->packed.size = 0;
     buf_add(&in->packed, &nothing, sizeof nothing);
     buf_add(&in->packed, &head, sizeof head);
-    records_put(in->records, place, SAVED_REPLY, bytes_of(in->packed.data, in->packed.size));
+    records_put(in->records, place, SAVED_REPLY, buf_bytes(&in->packed));
     fs_save(in->fs);
     ssize_t n = write(in->fd, &head, sizeof head);
     (void)n; /* Fails only if the caller no longer waits. */

@@ -73,8 +73,7 @@ void saved_write(struct saved_state *all)
             TAILQ_REMOVE(&all->all, s, in_all);
             TAILQ_INSERT_HEAD(&all->all, s, in_all);
         }
-        records_put(all->records, &s->place, s->type->kind,
-                    bytes_of(all->packed.data, all->packed.size));
+        records_put(all->records, &s->place, s->type->kind, buf_bytes(&all->packed));
     }
     if (IS_CHECKED && records_ok(all->records))
         saved_check(all);

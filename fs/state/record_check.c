@@ -56,7 +56,7 @@ void saved_check(struct saved_state *all)
         TAILQ_INSERT_TAIL(&all->all, s, in_all);
         all->packed.size = 0;
         s->type->pack(s, &all->packed);
-        struct bytes now = bytes_of(all->packed.data, all->packed.size);
+        struct bytes now = buf_bytes(&all->packed);
         struct bytes saved = records_at(all->records, s->place).content;
         if (bytes_equal(now, saved))
             continue;

@@ -132,7 +132,7 @@ int mount_point_mount(const char *dir, const struct options *o)
     char *data =
         xasprintf("fd=%d,rootmode=%o,user_id=%u,group_id=%u,default_permissions%s", fd,
                   (unsigned)S_IFDIR, getuid(), getgid(), o->allow_other ? ",allow_other" : "");
-    unsigned long flags = mount_flags(bytes_of(o->fuse.data, o->fuse.size));
+    unsigned long flags = mount_flags(buf_bytes(&o->fuse));
     int r = mount(o->source, dir, "fuse.holdfast", flags, data) == 0 ? fd : -errno;
     free(data);
     if (r < 0)

@@ -527,7 +527,7 @@ static struct bytes login_key(struct authenticator *a, struct bytes name, struct
     buf_add(&a->key, peer.data, peer.size);
     buf_add(&a->key, "", 1);
     buf_add(&a->key, name.data, name.size);
-    return bytes_of(a->key.data, a->key.size);
+    return buf_bytes(&a->key);
 }
 
 /* Like is_throttled(), but a user who recently logged in from that address is exempt, so that an
@@ -726,7 +726,7 @@ bool authenticator_allows(struct authenticator *auth,
     (void)decide(auth, caller, verb, path, &why);
     LOG_INFO("denied", "subject=%s verb=%s path=%s why=%s",
              log_quote(bytes_str(authenticator_caller_subject(caller))), policy_verb_name(verb),
-             log_quote(path), log_quote(bytes_of(why.data, why.size)));
+             log_quote(path), log_quote(buf_bytes(&why)));
     auth->counts.denied++;
     (void)challenge(ret_refusal, 403, "insufficient_scope", "the policy does not allow this");
     (void)snprintf(ret_refusal->reason, sizeof ret_refusal->reason, "%.*s", (int)why.size,
@@ -790,7 +790,7 @@ static struct bytes owner_key(struct authenticator *auth,
     auth->key.size = 0;
     buf_add(&auth->key, subject, strlen(subject) + 1);
     buf_add(&auth->key, owner_id.data, owner_id.size);
-    return bytes_of(auth->key.data, auth->key.size);
+    return buf_bytes(&auth->key);
 }
 
 bool authenticator_take_owner(struct authenticator *auth,

@@ -42,7 +42,7 @@ static bool follow_configuration(struct keys_reading *r)
 {
     char *url = NULL;
     char *message = NULL;
-    struct bytes document = bytes_of(r->document.data, r->document.size);
+    struct bytes document = buf_bytes(&r->document);
     int result = openid_keys_url(document, r->issuer, &url, &message);
     if (result == -ENOENT)
         return true;
@@ -96,8 +96,8 @@ struct jwks *jwks_read(const struct jwks_place *place,
     const char *wrong = NULL;
     bool may_be_configuration = issuer != NULL && jwks_location_is_url(place->location);
     if (fetch(&r, place) && (!may_be_configuration || follow_configuration(&r)) &&
-        jwks_parse(bytes_of(r.document.data, r.document.size), &keys, &wrong) < 0)
-        (void)fail(&r, explain(bytes_of(r.document.data, r.document.size), wrong));
+        jwks_parse(buf_bytes(&r.document), &keys, &wrong) < 0)
+        (void)fail(&r, explain(buf_bytes(&r.document), wrong));
     buf_deinit(&r.document);
     if (keys == NULL && r.named != NULL) {
         char *why = r.failure.message;

@@ -80,8 +80,7 @@ static int check_signature(const struct jwks *keys,
     if (*ret_reason == NULL && base64url_decode(parts->signature, &signature) < 0)
         *ret_reason = "the signature is not base64url";
     if (*ret_reason == NULL)
-        result = jwks_verify(keys, alg, kid, parts->signed_text,
-                             bytes_of(signature.data, signature.size));
+        result = jwks_verify(keys, alg, kid, parts->signed_text, buf_bytes(&signature));
     buf_deinit(&signature);
     if (result == JWKS_NO_ALGORITHM)
         *ret_reason = "the algorithm is not allowed; allowed are " JWK_ALGORITHMS;
@@ -104,7 +103,7 @@ static int verify_parts(const struct jwks *keys,
     struct buf text = BUF_INIT;
     json_t *header = NULL;
     if (base64url_decode(parts->header, &text) == 0)
-        header = json_parse_object(bytes_of(text.data, text.size), NULL);
+        header = json_parse_object(buf_bytes(&text), NULL);
     buf_deinit(&text);
     if (header == NULL) {
         *ret_reason = "the JWT header is not a base64url-encoded JSON object";

@@ -206,9 +206,9 @@ int jwt_verify(const struct jwks *keys,
     if (result == 0) {
         struct jwt_claims claims = {0};
         *ret_reason = check_typ(typ, rules->strict_typ);
-        result = *ret_reason != NULL ? JWT_INVALID
-                                     : verify_payload(rules, bytes_of(payload.data, payload.size),
-                                                      &claims, ret_reason);
+        result = *ret_reason != NULL
+                     ? JWT_INVALID
+                     : verify_payload(rules, buf_bytes(&payload), &claims, ret_reason);
         if (result == 0)
             *ret_claims = claims;
         else

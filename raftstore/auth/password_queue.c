@@ -33,7 +33,7 @@ struct password_queue *password_queue_new(uv_loop_t *loop, password_queue_fn *do
 
 static struct bytes peer_of(const struct password_job *job)
 {
-    return bytes_of(job->peer.data, job->peer.size);
+    return buf_bytes(&job->peer);
 }
 
 /* Remove a job, wake its waiters and free it. */

@@ -189,7 +189,7 @@ bool passwords_may_verify(const struct passwords *passwords, struct bytes passwo
 
 static struct bytes view(const struct buf *b)
 {
-    return bytes_of(b->data, b->size);
+    return buf_bytes(b);
 }
 
 struct password_attempt *

@@ -314,8 +314,8 @@ bool policy_allows(const struct policy *policy,
     bool ascii = unicode_is_ascii(clean);
     if (!ascii)
         unicode_compose(clean, &composed);
-    bool allowed = evaluate(policy, &who.subject, verb, clean,
-                            ascii ? clean : bytes_of(composed.data, composed.size), explanation);
+    bool allowed = evaluate(policy, &who.subject, verb, clean, ascii ? clean : buf_bytes(&composed),
+                            explanation);
     buf_deinit(&composed);
     policy_composed_deinit(&who);
     return allowed;

@@ -16,8 +16,7 @@ int policy_load(const char *path, struct policy **ret_policy, char **ret_message
         struct buf mounts = BUF_INIT;
         policy_mounts_read(&mounts);
         result =
-            policy_parse_with_mounts(bytes_of(text.data, text.size),
-                                     bytes_of(mounts.data, mounts.size), ret_policy, ret_message);
+            policy_parse_with_mounts(buf_bytes(&text), buf_bytes(&mounts), ret_policy, ret_message);
         buf_deinit(&mounts);
     } else if (result == -EFBIG) {
         result = -EINVAL;

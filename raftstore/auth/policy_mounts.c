@@ -40,7 +40,7 @@ size_t policy_mount_point_size(const char *path)
 {
     struct buf mounts = BUF_INIT;
     policy_mounts_read(&mounts);
-    size_t size = policy_mounts_match(bytes_of(mounts.data, mounts.size), path);
+    size_t size = policy_mounts_match(buf_bytes(&mounts), path);
     buf_deinit(&mounts);
     return size;
 }

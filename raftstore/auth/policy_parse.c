@@ -72,7 +72,7 @@ static void lint_name(struct parser *p, enum policy_name kind, const char *name)
 {
     struct buf why = BUF_INIT;
     if (policy_lint_name(kind, name, &why))
-        add_warning(p, name, bytes_of(why.data, why.size));
+        add_warning(p, name, buf_bytes(&why));
     buf_deinit(&why);
 }
 
@@ -90,7 +90,7 @@ static void lint_mount_point(struct parser *p, const char *text)
                "lock directory with this name",
                log_quote(bytes_of(text, size)),
                log_quote(bytes_str(text[size] != '\0' ? text + size : "/")));
-    add_warning(p, text, bytes_of(why.data, why.size));
+    add_warning(p, text, buf_bytes(&why));
     buf_deinit(&why);
 }
 
@@ -444,7 +444,7 @@ int policy_parse_with_mounts(struct bytes text,
     if (text.size <= POLICY_BYTES_MAX) {
         buf_add(&clean, text.data, text.size);
         wrong = text_file_clean(&clean);
-        p.text = bytes_of(clean.data, clean.size);
+        p.text = buf_bytes(&clean);
     }
     if (wrong != NULL)
         buf_printf(&p.wrong, "%s", wrong);

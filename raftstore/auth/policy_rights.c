@@ -188,7 +188,7 @@ static __attribute__((noinline)) bool check_composed(rights_check_fn *check,
 {
     struct buf composed = BUF_INIT;
     unicode_compose(path, &composed);
-    bool allowed = check(rights, verb, bytes_of(composed.data, composed.size));
+    bool allowed = check(rights, verb, buf_bytes(&composed));
     buf_deinit(&composed);
     return allowed;
 }

@@ -18,6 +18,12 @@ struct buf {
 
 #define BUF_INIT (struct buf){0}
 
+/* Return a view of the buffer's contents, valid until the buffer changes. */
+static inline struct bytes buf_bytes(const struct buf *b)
+{
+    return (struct bytes){b->data, b->size};
+}
+
 /* Free what the buffer owns and make it empty; safe on BUF_INIT. */
 void buf_deinit(struct buf *b);
 

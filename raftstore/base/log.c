@@ -64,7 +64,7 @@ static bool end_line(struct buf *line)
     while (line->size > 0 && line->data[line->size - 1] == ' ')
         line->size--;
     buf_add(line, "\n", 1);
-    return log_out(bytes_of(line->data, line->size));
+    return log_out(buf_bytes(line));
 }
 
 static void report_dropped(struct buf *line)

@@ -94,7 +94,7 @@ static int encrypt(struct client_conn *k)
 {
     if (k->tls == NULL || !tls_session_open(k->tls) || k->out.size == 0)
         return 0;
-    int rv = tls_output(k->tls, bytes_of(k->out.data, k->out.size));
+    int rv = tls_output(k->tls, buf_bytes(&k->out));
     k->out.size = 0;
     if (k->out.size_alloc > OUT_KEEP_BYTES)
         buf_deinit(&k->out);

@@ -23,7 +23,7 @@ put(struct client *c, uint64_t *place, enum client_record kind, const ProtobufCM
     struct buf *packed = &c->packed;
     packed->size = 0;
     pack_add(packed, message);
-    records_put(c->config.records, place, kind, bytes_of(packed->data, packed->size));
+    records_put(c->config.records, place, kind, buf_bytes(packed));
 }
 
 void client_record_session(struct client *c)

@@ -121,7 +121,7 @@ static bool has_content(const struct command *k, const struct buf *content)
     assert(command != NULL); /* This client packed the body. */
     pack_content(command, &own);
     hf__command__free_unpacked(command, NULL);
-    bool same = bytes_equal(bytes_of(own.data, own.size), bytes_of(content->data, content->size));
+    bool same = bytes_equal(buf_bytes(&own), buf_bytes(content));
     buf_deinit(&own);
     return same;
 }
@@ -132,7 +132,7 @@ static void match_add(struct client *c, struct command *k, const Hf__Command *co
     struct buf content = BUF_INIT;
     pack_content(command, &content);
     k->match_key = match_key(command);
-    k->match_hash = hash_bytes(bytes_of(content.data, content.size));
+    k->match_hash = hash_bytes(buf_bytes(&content));
     buf_deinit(&content);
     HASH_FIND(hh, c->resume.matches, &k->match_key, sizeof k->match_key, l);
     if (l == NULL) {
@@ -417,7 +417,7 @@ uint64_t resume_match(struct client *c, const Hf__Command *command)
         return 0;
     struct buf content = BUF_INIT;
     pack_content(command, &content);
-    uint64_t hash = hash_bytes(bytes_of(content.data, content.size));
+    uint64_t hash = hash_bytes(buf_bytes(&content));
     TAILQ_FOREACH(k, &l->list, match_link) {
         if (k->match_hash == hash && has_content(k, &content)) {
             handle = k->id;

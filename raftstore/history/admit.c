@@ -119,7 +119,7 @@ void counts_write(struct history_db *d)
 {
     for (struct hold_count *c = d->counts; c != NULL; c = c->hh.next) {
         struct bytes path = bytes_of(c->key + 1, c->hh.keylen - 1);
-        struct bytes modes = bytes_of(c->modes.data, c->modes.size);
+        struct bytes modes = buf_bytes(&c->modes);
         bool are_holds = c->key[0] != HF__SHARE__SHARE_ALL;
         if (c->n == 0)
             continue;

@@ -194,7 +194,7 @@ void history_add_label(struct buf *out, struct bytes path)
 {
     struct buf text = BUF_INIT;
     utf8_escape(&text, path);
-    prometheus_label(&(struct prometheus){.out = out}, "lock", bytes_of(text.data, text.size));
+    prometheus_label(&(struct prometheus){.out = out}, "lock", buf_bytes(&text));
     buf_deinit(&text);
 }
 
@@ -226,7 +226,7 @@ void jobs_report(struct history_db *d, struct history_task *task)
     for (size_t i = 0; i < n; i++) {
         struct buf label = BUF_INIT;
         history_add_label(&label, jobs[i].path);
-        jobs[i].label = arena_copy(&task->arena, bytes_of(label.data, label.size));
+        jobs[i].label = arena_copy(&task->arena, buf_bytes(&label));
         buf_deinit(&label);
     }
     task->status.jobs = jobs;

@@ -128,7 +128,7 @@ void record_store(struct history_db *d, const struct lock_record *r, Hf__Share s
     m.share = share;
     m.path.len = m.modes.len = 0; /* They have their own columns. */
     pack_add(&packed, &m.base);
-    struct bytes body = bytes_of(packed.data, packed.size);
+    struct bytes body = buf_bytes(&packed);
     if (r->job != LOCK_JOB_NONE)
         jobs_update(d, r);
     (void)DB_RUN(d, "REPLACE INTO holds VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", {r->token}, {share},

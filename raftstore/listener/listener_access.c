@@ -39,7 +39,7 @@ static struct bytes append(struct listener *l, struct bytes command, struct byte
     l->changed.size = 0;
     buf_add(&l->changed, command.data, command.size);
     buf_add(&l->changed, field.data, field.size);
-    return bytes_of(l->changed.data, l->changed.size);
+    return buf_bytes(&l->changed);
 }
 
 static struct bytes with_flags(struct listener *l, struct bytes command, uint32_t flags)

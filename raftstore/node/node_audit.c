@@ -121,7 +121,7 @@ add_subject(struct buf *line, struct bytes owner, const struct listener_requeste
         }
         buf_add(&subject, &c, 1);
     }
-    audit_bytes(line, "subject", bytes_of(subject.data, subject.size));
+    audit_bytes(line, "subject", buf_bytes(&subject));
     buf_deinit(&subject);
 }
 

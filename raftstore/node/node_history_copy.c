@@ -113,8 +113,7 @@ static void import(struct node *n, const Hf__History *page)
     struct history_task *task = history_task_new(HISTORY_IMPORT, &n->history.copy.query);
     struct buf packed = BUF_INIT;
     pack_add(&packed, &page->base); /* The frame is valid only during this call. */
-    task->page = (void *)pack_parse(&task->arena, &hf__history__descriptor,
-                                    bytes_of(packed.data, packed.size));
+    task->page = (void *)pack_parse(&task->arena, &hf__history__descriptor, buf_bytes(&packed));
     buf_deinit(&packed);
     n->history.copy.id = 0;
     submit(n, task, on_step);

@@ -56,7 +56,7 @@ static void visit_tree_locks(const struct lock_table *table, struct node_history
         name.size = 0;
         buf_add(&name, path.data, size);
         buf_printf(&name, LOCK_COMPONENT_RESERVED);
-        struct lock_node_view lock = lock_lookup(table, bytes_of(name.data, name.size));
+        struct lock_node_view lock = lock_lookup(table, buf_bytes(&name));
         lock_node_holds(table, &lock, visit_hold, qs);
     }
     buf_deinit(&name);
@@ -74,8 +74,7 @@ static void walk_present_holds(const struct lock_table *table, struct node_histo
     buf_add(&prefix, path.data, path.size);
     buf_add(&prefix, "/", path.size > 0);
     if ((after.size > 0 || visit_lock(&w, &top)) && top.type == LOCK_NODE_DIRECTORY)
-        lock_list_prefix(table, bytes_of(prefix.data, prefix.size),
-                         bytes_of(after.data, after.size), visit_lock, NULL, &w);
+        lock_list_prefix(table, buf_bytes(&prefix), buf_bytes(&after), visit_lock, NULL, &w);
     buf_deinit(&prefix);
     buf_deinit(&after);
 }

@@ -45,7 +45,7 @@ static enum replica_status submit(struct node *n,
     command.node_id = crt->identity.kind == IDENTITY_NODE ? crt->identity.node_id : node_id;
     pack_add(&packed, &command.base);
     enum replica_status status = replica_submit(n->replica, clock_mono_ns(n->clock), request_id,
-                                                REPLICA_UPKEEP, bytes_of(packed.data, packed.size));
+                                                REPLICA_UPKEEP, buf_bytes(&packed));
     buf_deinit(&packed);
     return status;
 }

@@ -67,8 +67,7 @@ static bool add_blocker(void *arg, const struct lock_waiter_view *w)
         if (i == l->n_locks) {
             struct buf label = BUF_INIT;
             history_add_label(&label, b.path);
-            add_sample(&l->family, bytes_of(label.data, label.size),
-                       age_ns(l->node, hold.since_ns));
+            add_sample(&l->family, buf_bytes(&label), age_ns(l->node, hold.since_ns));
             buf_deinit(&label);
             l->n_locks++;
         }

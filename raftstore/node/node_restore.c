@@ -270,7 +270,7 @@ static json_t *members_of(const struct restore_source *source)
 {
     struct raft_configuration c;
     json_t *members = json_array();
-    if (codec_configuration_decode(bytes_of(source->members.data, source->members.size), &c) != 0)
+    if (codec_configuration_decode(buf_bytes(&source->members), &c) != 0)
         return members;
     for (unsigned i = 0; i < c.n; i++)
         (void)json_array_append_new(members,

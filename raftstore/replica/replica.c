@@ -199,7 +199,7 @@ static uint64_t stored_load(struct replica *r, const struct replica_stored *s)
  */
 static bool stored_sole_voter(const struct replica *r)
 {
-    struct bytes conf = bytes_of(r->snapshot.conf.data, r->snapshot.conf.size);
+    struct bytes conf = buf_bytes(&r->snapshot.conf);
     struct raft_configuration c;
     unsigned voters = 0;
     bool self = false;
@@ -321,7 +321,7 @@ int replica_bootstrap(const struct raft_configuration *members, struct bytes *re
     if (voters % 2 == 0 || voters > 7 || members->n > REPLICA_MEMBERS_MAX)
         return -EINVAL;
     codec_configuration_encode(members, &encoded);
-    *ret_data = bytes_of(encoded.data, encoded.size);
+    *ret_data = buf_bytes(&encoded);
     return 0;
 }
 

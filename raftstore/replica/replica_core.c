@@ -104,7 +104,7 @@ void core_members_check(struct replica *r)
 {
     struct buf now = BUF_INIT;
     codec_configuration_encode(&r->core.configuration, &now);
-    if (bytes_equal(bytes_of(now.data, now.size), bytes_of(r->conf_seen.data, r->conf_seen.size))) {
+    if (bytes_equal(buf_bytes(&now), buf_bytes(&r->conf_seen))) {
         buf_deinit(&now);
         return;
     }
@@ -252,8 +252,7 @@ int core_start(struct replica *r, uint64_t term, uint64_t voted_for)
         metadata.index = r->snapshot.index;
         metadata.term = r->snapshot.term;
         metadata.configuration_index = r->snapshot.conf_index;
-        int rv = codec_configuration_decode(bytes_of(r->snapshot.conf.data, r->snapshot.conf.size),
-                                            &metadata.configuration);
+        int rv = codec_configuration_decode(buf_bytes(&r->snapshot.conf), &metadata.configuration);
         if (rv != 0)
             return RAFT_MALFORMED;
         event.start.metadata = &metadata;
@@ -285,8 +284,7 @@ void core_rebuild(struct replica *r, uint64_t term, uint64_t voted_for)
     if (r->apply.conf_index > r->core.configuration_committed_index &&
         r->apply.conf_index == r->core.configuration_uncommitted_index) {
         event.configuration.index = r->apply.conf_index;
-        if (codec_configuration_decode(bytes_of(r->apply.conf.data, r->apply.conf.size),
-                                       &event.configuration.conf) == 0)
+        if (codec_configuration_decode(buf_bytes(&r->apply.conf), &event.configuration.conf) == 0)
             (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */
     }
     core_members_check(r);

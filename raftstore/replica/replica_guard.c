@@ -268,7 +268,7 @@ enum guard_verdict guard_snapshot(struct replica *r,
 bool guard_configuration(struct replica *r)
 {
     struct buf now = BUF_INIT;
-    struct bytes expected = bytes_of(r->apply.conf.data, r->apply.conf.size);
+    struct bytes expected = buf_bytes(&r->apply.conf);
     for (uint64_t i = log_last(&r->log); i > r->apply.conf_index && i >= r->log.first; i--) {
         const struct log_entry *e = log_get(&r->log, i);
         if (e != NULL && e->type == RAFT_CHANGE) {
@@ -277,7 +277,7 @@ bool guard_configuration(struct replica *r)
         }
     }
     codec_configuration_encode(&r->core.configuration, &now);
-    bool same = bytes_equal(bytes_of(now.data, now.size), expected);
+    bool same = bytes_equal(buf_bytes(&now), expected);
     buf_deinit(&now);
     return same || !replica_rule(r, RULE_CONF_ROLLBACK);
 }

@@ -108,7 +108,7 @@ static void propose_level(struct replica *r, uint32_t level, Hf__Limits *limits)
     command.level = level;
     command.limits = limits;
     pack_add(&packed, &command.base);
-    propose_add_own(r, bytes_of(packed.data, packed.size));
+    propose_add_own(r, buf_bytes(&packed));
     buf_deinit(&packed);
 }
 

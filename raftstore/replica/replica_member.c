@@ -164,7 +164,7 @@ static bool register_member(struct replica *r, uint64_t id, bool remove)
     buf_printf(&name, "node/%llu", (unsigned long long)id);
     command.op = LOCK_OP_REGISTER;
     command.limit = remove ? REGISTRY_REMOVE_NODE : REGISTRY_ADD_NODE;
-    command.owner = pack_binary(bytes_of(name.data, name.size));
+    command.owner = pack_binary(buf_bytes(&name));
     command.node_id = id;
     bool is_proposed = propose_own_now(r, &command);
     buf_deinit(&name);

@@ -28,8 +28,8 @@ void outbox_release(struct replica *r)
     for (; i < r->outbox.n && r->outbox.frames[i].ticket <= r->writes.ticket_durable; i++) {
         struct outbox_frame *f = &r->outbox.frames[i];
         arena_reset(&r->arena);
-        ProtobufCMessage *m = pack_parse(&r->arena, &hf__peer_frame__descriptor,
-                                         bytes_of(f->packed.data, f->packed.size));
+        ProtobufCMessage *m =
+            pack_parse(&r->arena, &hf__peer_frame__descriptor, buf_bytes(&f->packed));
         if (m != NULL)
             r->io->send(r->io_arg, f->to, (const Hf__PeerFrame *)m);
         buf_deinit(&f->packed);

@@ -343,7 +343,7 @@ static bool propose_own(struct replica *r, const Hf__Command *command, uint64_t 
     struct log_chunk *chunk = log_chunk_new(size);
     struct inflight_entry *f = inflight_add(r, 1);
     uint8_t *p = entry_put_head(chunk->data, stamp_ns);
-    p = entry_put_command(p, bytes_of(packed.data, packed.size), 0);
+    p = entry_put_command(p, buf_bytes(&packed), 0);
     assert(p == chunk->data + size);
     buf_deinit(&packed);
     f->request_ids[0] = 0;
@@ -384,7 +384,7 @@ void replica_log_wall_time(struct replica *r, uint64_t now_ns, uint64_t wall_ns)
     pack_add(&packed, &command.base);
     replica_enter(r, now_ns);
     if (replica_is_leader(r) && r->ready)
-        propose_add_own(r, bytes_of(packed.data, packed.size));
+        propose_add_own(r, buf_bytes(&packed));
     buf_deinit(&packed);
 }
 

@@ -51,7 +51,7 @@ static void snapshot_take(struct replica *r)
         .index = r->snapshot.taking_index,
         .term = r->snapshot.taking_term,
         .conf_index = r->snapshot.taking_conf_index,
-        .conf = bytes_of(r->snapshot.taking_conf.data, r->snapshot.taking_conf.size),
+        .conf = buf_bytes(&r->snapshot.taking_conf),
     };
     r->io->take_snapshot(r->io_arg, &snapshot);
 }
@@ -114,9 +114,8 @@ static void snapshot_compact(struct replica *r)
     event.snapshot.metadata.index = r->snapshot.taking_index;
     event.snapshot.metadata.term = r->snapshot.taking_term;
     event.snapshot.metadata.configuration_index = r->snapshot.taking_conf_index;
-    if (codec_configuration_decode(
-            bytes_of(r->snapshot.taking_conf.data, r->snapshot.taking_conf.size),
-            &event.snapshot.metadata.configuration) != 0) {
+    if (codec_configuration_decode(buf_bytes(&r->snapshot.taking_conf),
+                                   &event.snapshot.metadata.configuration) != 0) {
         replica_fatal(r, "cannot compact the log: the snapshot's Raft configuration is invalid");
         return;
     }
@@ -300,7 +299,7 @@ void snapshot_accepted(struct replica *r, const struct raft_update *u)
         .index = r->snapshot.install.index,
         .term = r->snapshot.install.term,
         .conf_index = r->snapshot.install.configuration_index,
-        .conf = bytes_of(conf.data, conf.size),
+        .conf = buf_bytes(&conf),
     };
     r->io->install_received_snapshot(r->io_arg, &snapshot);
     buf_deinit(&conf);

@@ -315,7 +315,7 @@ static void waiter_paths(struct snapshot_cursor *c, struct lock_row *r)
                 buf_add(&c->paths, "//", 2);
             buf_add(&c->paths, r->waiter.paths[i].data, r->waiter.paths[i].size);
         }
-        rest = bytes_of(c->paths.data, c->paths.size);
+        rest = buf_bytes(&c->paths);
         bytes(c, "more_lock_ids", &rest);
         return;
     }

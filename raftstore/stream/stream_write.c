@@ -25,7 +25,7 @@ static int encrypt(struct stream *s)
 {
     if (s->tls == NULL || !tls_session_open(s->tls) || s->out.size == 0)
         return s->encrypt_error;
-    s->encrypt_error = tls_output(s->tls, bytes_of(s->out.data, s->out.size));
+    s->encrypt_error = tls_output(s->tls, buf_bytes(&s->out));
     s->out.size = 0;
     if (s->out.size_alloc > STREAM_KEEP_BYTES)
         buf_deinit(&s->out);

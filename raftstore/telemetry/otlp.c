@@ -85,7 +85,7 @@ static bool post_with_retry(struct otlp *o, const struct span_list *batch)
     uint64_t give_up_ns = now_ns() + TRIES_NS;
     encode(o, batch);
     for (unsigned tries = 0;; tries++) {
-        enum otlp_outcome outcome = otlp_http_post(o->http, bytes_of(o->body.data, o->body.size));
+        enum otlp_outcome outcome = otlp_http_post(o->http, buf_bytes(&o->body));
         if (outcome == OTLP_ENCODE) {
             encode(o, batch);
             continue;

@@ -183,7 +183,7 @@ static bool has_secret(const struct otlp_http *h, const char *text)
 static void parse_response(struct otlp_http *h)
 {
     char *url, *text;
-    struct bytes response = bytes_of(h->response.data, h->response.size);
+    struct bytes response = buf_bytes(&h->response);
     h->n_rejected = h->binary ? otlp_parse_response_binary(response, &text)
                               : otlp_parse_response(response, &text);
     if (has_secret(h, text))
@@ -253,7 +253,7 @@ static struct bytes pack(struct otlp_http *h, struct bytes body)
         abort(); /* deflateBound() guarantees enough space. */
     h->packed.size = z.total_out;
     (void)deflateEnd(&z);
-    return bytes_of(h->packed.data, h->packed.size);
+    return buf_bytes(&h->packed);
 }
 
 /* Post `body`. Return the HTTP status, or 0 with the libcurl error in *ret_code. */

@@ -527,7 +527,7 @@ static int issue_for(struct work *w,
     if (rv < 0)
         return rv;
     char *path = join(out, "tls.crt");
-    rv = durable_file_replace(path, bytes_of(w->text.data, w->text.size), 0644, NULL);
+    rv = durable_file_replace(path, buf_bytes(&w->text), 0644, NULL);
     if (rv < 0)
         (void)fail(w, rv, path, NULL);
     free(path);

@@ -214,7 +214,7 @@ static void run_lines(struct node *n,
         while (!feed_is_empty(&f) && feed_u8(&f) != '\n')
             line.size++;
         pki_expand(line, &json);
-        handle(n, caller, bytes_of(json.data, json.size));
+        handle(n, caller, buf_bytes(&json));
         commit(n);
         buf_deinit(&json);
         const char *why = lock_check(replica_table(n->replica));

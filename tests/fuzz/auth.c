@@ -22,9 +22,8 @@ static void try_base64url(struct bytes text)
 {
     struct buf bytes = BUF_INIT, again = BUF_INIT;
     if (base64url_decode(text, &bytes) == 0) {
-        base64url_encode(bytes_of(bytes.data, bytes.size), &again);
-        fuzz_require(bytes_equal(bytes_of(again.data, again.size), text),
-                     "two texts for the same bytes");
+        base64url_encode(buf_bytes(&bytes), &again);
+        fuzz_require(bytes_equal(buf_bytes(&again), text), "two texts for the same bytes");
     }
     buf_deinit(&bytes);
     buf_deinit(&again);

@@ -371,7 +371,7 @@ static void say(struct stream *s, const ProtobufCMessage *m)
 {
     struct buf b = BUF_INIT;
     pack_add_frame(&b, m);
-    fuzz_stream_feed(s, bytes_of(b.data, b.size));
+    fuzz_stream_feed(s, buf_bytes(&b));
     buf_deinit(&b);
 }
 
@@ -418,7 +418,7 @@ static void say_command(struct door *d, struct stream *s, struct feed *f)
     pack_add(&packed, &c.base);
     frame.id = 1 + feed_u8(f);
     frame.body_case = HF__CLIENT_FRAME__BODY_COMMAND;
-    frame.command = pack_binary(bytes_of(packed.data, packed.size));
+    frame.command = pack_binary(buf_bytes(&packed));
     say(s, &frame.base);
     buf_deinit(&packed);
 }
@@ -433,7 +433,7 @@ static void say_bytes(struct stream *s, struct feed *f, bool framed)
         frame_add(&b, bytes);
     else
         buf_add(&b, bytes.data, bytes.size);
-    fuzz_stream_feed(s, bytes_of(b.data, b.size));
+    fuzz_stream_feed(s, buf_bytes(&b));
     buf_deinit(&b);
 }
 

@@ -169,7 +169,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     int cwd = open(".", O_PATH | O_CLOEXEC);
     fuzz_require(chdir(pki_get()->dir) == 0, "cannot change to %s", pki_get()->dir);
     pki_expand(fuzz_stretch(bytes_of(data, size), EXCHANGE_REQUEST_BYTES_MAX), &expanded);
-    struct bytes request = bytes_of(expanded.data, expanded.size);
+    struct bytes request = buf_bytes(&expanded);
     const struct token *token = find_token(request);
     if (token != NULL)
         invite(token);

@@ -27,8 +27,7 @@ static void compare_message(struct arena *a, const ProtobufCMessageDescriptor *d
     (void)protobuf_c_message_pack(theirs,
                                   buf_reserve(&y, protobuf_c_message_get_packed_size(theirs) + 1));
     y.size = protobuf_c_message_get_packed_size(theirs);
-    fuzz_require(bytes_equal(bytes_of(x.data, x.size), bytes_of(y.data, y.size)),
-                 "another message");
+    fuzz_require(bytes_equal(buf_bytes(&x), buf_bytes(&y)), "another message");
     buf_deinit(&x);
     buf_deinit(&y);
 }
@@ -174,7 +173,7 @@ static struct bytes configuration(struct feed *f, struct buf *out)
     raft_configuration_close(&c);
     if (how & 128 && out->size > 0)
         out->data[feed_u8(f) % out->size] = feed_u8(f);
-    return bytes_of(out->data, out->size);
+    return buf_bytes(out);
 }
 
 static void run_replica(struct replica *r, const uint64_t *ticket)

@@ -67,7 +67,7 @@ static int run_file(const char *path)
         in.size += (size_t)n;
     int error = n < 0 ? -errno : 0;
     (void)close(fd); /* Only read from. */
-    struct bytes all = bytes_of(in.data, in.size);
+    struct bytes all = buf_bytes(&in);
     if (error == 0 && is_pack(path))
         error = run_pack(path, all);
     else if (error == 0)

@@ -235,7 +235,7 @@ static void say(struct stream *s, const Hf__PeerFrame *frame)
 {
     struct buf b = BUF_INIT;
     pack_add_frame(&b, &frame->base);
-    fuzz_stream_feed(s, bytes_of(b.data, b.size));
+    fuzz_stream_feed(s, buf_bytes(&b));
     buf_deinit(&b);
 }
 
@@ -302,7 +302,7 @@ static void say_bytes(struct stream *s, struct feed *f, bool framed)
         frame_add(&b, bytes);
     else
         buf_add(&b, bytes.data, bytes.size);
-    fuzz_stream_feed(s, bytes_of(b.data, b.size));
+    fuzz_stream_feed(s, buf_bytes(&b));
     buf_deinit(&b);
 }
 

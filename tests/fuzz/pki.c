@@ -118,7 +118,7 @@ static bool add_placeholder(struct buf *out, char name)
     if (name >= '0' && name < '0' + PKI_HOSTS)
         add_escaped(out, bytes_str(p->pem[name - '0']));
     else if (name == 'r')
-        add_escaped(out, bytes_of(p->signing_request.data, p->signing_request.size));
+        add_escaped(out, buf_bytes(&p->signing_request));
     else if (name == 't')
         buf_printf(out, "%lld", (long long)(clock_wall_ns(clock_system()) / NS_PER_S));
     else

@@ -85,7 +85,7 @@ static void submit(struct node *n, struct feed *f)
     struct lock_command checked;
     make_command(f, &b);
     arena_reset(&w->arena);
-    struct bytes packed = bytes_of(b.data, b.size);
+    struct bytes packed = buf_bytes(&b);
     if (translate_parse(&w->arena, packed, &checked) == 0 && lock_op_is_client(checked.op) &&
         real_open(n, OPEN_COMMAND) &&
         replica_submit(n->r, w->now_ns, w->next_request, (enum replica_urgency)(checked.op % 3),

@@ -119,7 +119,7 @@ static void lie_entry(struct liar *l, unsigned i, uint64_t term)
         buf_add(data, any.data, any.size);
         e->type = kind & 7;
     }
-    e->data = pack_binary(bytes_of(data->data, data->size));
+    e->data = pack_binary(buf_bytes(data));
     l->pointers[i] = e;
 }
 
@@ -262,7 +262,7 @@ static void lie_image(struct liar *l)
     ident.term = lie_term_at(l, ident.index);
     ident.conf_index = how & 1 ? lie_index(l) : 1;
     lie_configuration(l, &conf);
-    ident.conf = bytes_of(conf.data, conf.size);
+    ident.conf = buf_bytes(&conf);
     struct lock_table *empty = lock_table_new();
     struct image *i = image_make(how & 2 ? empty : l->to->r->table, &ident);
     real_receive_image(l->to, l->from, term, i);

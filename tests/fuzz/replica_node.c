@@ -28,7 +28,7 @@ struct image *image_make(const struct lock_table *t, const struct replica_snapsh
     i->n_refs = 1;
     i->ident = *ident;
     buf_add(&i->conf, ident->conf.data, ident->conf.size);
-    i->ident.conf = bytes_of(i->conf.data, i->conf.size);
+    i->ident.conf = buf_bytes(&i->conf);
     i->table = table_copy(t);
     return i;
 }
@@ -62,7 +62,7 @@ struct bytes configuration_make(unsigned n_voters, bool standby)
     }
     codec_configuration_encode(&c, &encoded);
     raft_configuration_close(&c);
-    return bytes_of(encoded.data, encoded.size);
+    return buf_bytes(&encoded);
 }
 
 /* ---- The disk ---------------------------------------------------------------------------- */
@@ -574,7 +574,7 @@ void world_deliver(struct world *w, unsigned i, bool keep)
     uint64_t from = f->from;
     arena_reset(&w->arena);
     const Hf__PeerFrame *frame = (const Hf__PeerFrame *)(const void *)pack_parse(
-        &w->arena, &hf__peer_frame__descriptor, bytes_of(f->packed.data, f->packed.size));
+        &w->arena, &hf__peer_frame__descriptor, buf_bytes(&f->packed));
     fuzz_require(frame != NULL, "a frame of a replica can't be unpacked");
     if (!keep)
         world_drop(w, i);

@@ -100,7 +100,7 @@ static void arrive(struct cable *c, enum cable_end from)
         struct buf piece = BUF_INIT;
         buf_add(&piece, e->on_way.data, n);
         buf_consume(&e->on_way, n);
-        to->ops->bytes(to->arg, bytes_of(piece.data, piece.size));
+        to->ops->bytes(to->arg, buf_bytes(&piece));
         buf_deinit(&piece);
     }
     if (e->on_way.size > 0)

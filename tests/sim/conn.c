@@ -53,7 +53,7 @@ static void flush(struct client_conn *k)
 {
     if (k->cable != NULL && k->out.size > 0 && k->config.handler->on_write(k->config.arg) &&
         !k->site->is_dead) {
-        cable_send(k->cable, CABLE_APP, bytes_of(k->out.data, k->out.size));
+        cable_send(k->cable, CABLE_APP, buf_bytes(&k->out));
         site_step(k->site);
     }
     k->out.size = 0;

@@ -259,7 +259,7 @@ static void look(struct world *w,
     struct text *text = need_text(f, now.id);
     bool is_written = c->op == LOCK_OP_WRITE && r->code == LOCK_OK && r->token == now.id &&
                       !(is_new && has_kept_note(f, c, view.text));
-    if (is_written && check_hash(bytes_of(text->bytes.data, text->bytes.size)) != now.sum)
+    if (is_written && check_hash(buf_bytes(&text->bytes)) != now.sum)
         world_fail(w, "file %llu at %s does not say what was written", (unsigned long long)now.id,
                    p->path);
     text->bytes.size = 0;

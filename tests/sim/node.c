@@ -530,8 +530,8 @@ static void node_wake(struct node *n, const struct event *e)
 static void node_frame(struct node *n, const struct event *e)
 {
     struct arena *arena = &n->world->arena;
-    Hf__PeerFrame *frame = (Hf__PeerFrame *)pack_parse(arena, &hf__peer_frame__descriptor,
-                                                       bytes_of(e->bytes.data, e->bytes.size));
+    Hf__PeerFrame *frame =
+        (Hf__PeerFrame *)pack_parse(arena, &hf__peer_frame__descriptor, buf_bytes(&e->bytes));
     if (frame == NULL) {
         world_fail(n->world, "a frame can't be unpacked");
         return;
@@ -580,8 +580,7 @@ static void node_request(struct node *n, const struct event *e)
     if (e->bytes.size == 0)
         status = replica_read(n->replica, now_ns, o.id, o.due_ns);
     else
-        status = replica_submit(n->replica, now_ns, o.id, REPLICA_ORDINARY,
-                                bytes_of(e->bytes.data, e->bytes.size));
+        status = replica_submit(n->replica, now_ns, o.id, REPLICA_ORDINARY, buf_bytes(&e->bytes));
     if (status == REPLICA_OK)
         return;
     struct open_request *again = open_find(n, o.id);

@@ -172,7 +172,7 @@ bool stream_is_stuck(const struct stream *s)
 static void write_out(struct stream *s)
 {
     if (s->cable != NULL)
-        cable_send(s->cable, CABLE_NODE, bytes_of(s->out.data, s->out.size));
+        cable_send(s->cable, CABLE_NODE, buf_bytes(&s->out));
     s->out.size = 0;
 }
 

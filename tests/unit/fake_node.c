@@ -319,8 +319,7 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *b)
     while (!k->closed) {
         struct bytes body;
         size_t size;
-        int rc =
-            frame_parse(bytes_of(k->in.data, k->in.size), FRAME_CLIENT_BYTES_MAX, &body, &size);
+        int rc = frame_parse(buf_bytes(&k->in), FRAME_CLIENT_BYTES_MAX, &body, &size);
         assert(rc >= 0);
         if (rc == 0)
             break;

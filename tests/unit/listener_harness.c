@@ -221,7 +221,7 @@ void lt_send_command(struct raw *r, uint64_t id, uint32_t op)
     pack_add(&packed, &command.base);
     frame.id = id;
     frame.body_case = HF__CLIENT_FRAME__BODY_COMMAND;
-    frame.command = pack_binary(bytes_of(packed.data, packed.size));
+    frame.command = pack_binary(buf_bytes(&packed));
     raw_send_message(r, &frame.base);
     buf_deinit(&packed);
 }

@@ -156,7 +156,7 @@ raw_receive(struct net *n, struct raw *r, const ProtobufCMessageDescriptor *desc
     for (;;) {
         struct bytes body;
         size_t size;
-        int rv = frame_parse(bytes_of(r->in.data, r->in.size), FRAME_PEER_BYTES_MAX, &body, &size);
+        int rv = frame_parse(buf_bytes(&r->in), FRAME_PEER_BYTES_MAX, &body, &size);
         assert_true(rv >= 0);
         if (rv == 1) {
             ProtobufCMessage *m = pack_parse(&n->arena, descriptor, body);

@@ -147,7 +147,7 @@ void commands_entry(struct commands *c, unsigned n, struct buf *ret_entry)
         if (i == 0)
             entry.stamp_ns = k.stamp_ns;
         parts[i] = (Hf__EntryCommand)HF__ENTRY_COMMAND__INIT;
-        parts[i].command = pack_binary(bytes_of(packed[i].data, packed[i].size));
+        parts[i].command = pack_binary(buf_bytes(&packed[i]));
         parts[i].stamp_delta_ns = k.stamp_ns - entry.stamp_ns;
         list[i] = &parts[i];
     }

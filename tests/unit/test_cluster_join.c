@@ -317,8 +317,7 @@ static void a_join_does_not_extend_a_short_lived_certificate(void **state)
     struct identity identity = {.kind = IDENTITY_MOUNT, .name = "guest"};
     struct buf request = BUF_INIT, crt = BUF_INIT;
     assert_int_equal(ca_request(key, &request, &message), 0);
-    assert_int_equal(
-        ca_sign(dir, &identity, NULL, bytes_of(request.data, request.size), 1, &crt, &message), 0);
+    assert_int_equal(ca_sign(dir, &identity, NULL, buf_bytes(&request), 1, &crt, &message), 0);
     (void)invite(dir, IDENTITY_MOUNT, 1, now_s() + 3600);
     check_refused(&guest, NULL, "--days");
     buf_deinit(&request);
@@ -361,7 +360,7 @@ static int serve(int fd, const char *node_dir, const char *authority)
     char *sentence = NULL;
     if (exchange_accept(fd, node_dir, authority, 60000, &x, &question, &sentence) < 0)
         return 3;
-    return exchange_respond(x, bytes_of(question.data, question.size), 60000) == 0 ? 0 : 4;
+    return exchange_respond(x, buf_bytes(&question), 60000) == 0 ? 0 : 4;
 }
 
 /* @node_dir: the certificate that the server presents.  Return: as exchange_request(). */
@@ -386,10 +385,10 @@ static int exchange(const char *node_dir,
         exchange_request(fds[0], fingerprint, bytes_str(question), 60000, &answer, &got, &sentence);
     if (rv == 0) {
         struct buf wanted = BUF_INIT;
-        assert_true(bytes_equal(bytes_of(answer.data, answer.size), bytes_str(question)));
+        assert_true(bytes_equal(buf_bytes(&answer), bytes_str(question)));
         char *dir = xasprintf("%s/one", base);
         assert_int_equal(ca_read(dir, &wanted, &sentence), 0);
-        assert_true(bytes_equal(bytes_of(wanted.data, wanted.size), bytes_of(got.data, got.size)));
+        assert_true(bytes_equal(buf_bytes(&wanted), buf_bytes(&got)));
         buf_deinit(&wanted);
         free(dir);
     } else {

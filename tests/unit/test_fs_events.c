@@ -328,7 +328,7 @@ static void test_log_survives_a_daemon_restart(void **state)
     event_log_last(&old, 1050, &last);
     assert_int_equal(last.size, 1000); /* Whole lines. */
     event_log_resume(&l, old.end - last.size);
-    event_log_add(&l, bytes_of(last.data, last.size));
+    event_log_add(&l, buf_bytes(&last));
     fill(&l, 700, 701);
     text = take_all(&l, &near, 37);
     assert_int_equal(text.size, 950);

@@ -449,15 +449,15 @@ static void test_owner_id_round_trips(void **state)
     assert_string_equal(namer.host, "db1_x");
     owner_format(&namer, id, 2, &text);
     owner_format(&namer, id, 4, &text2);
-    assert_false(bytes_equal(bytes_of(text.data, text.size), bytes_of(text2.data, text2.size)));
-    assert_true(owner_parse(&namer, bytes_of(text.data, text.size), &parsed));
+    assert_false(bytes_equal(buf_bytes(&text), buf_bytes(&text2)));
+    assert_true(owner_parse(&namer, buf_bytes(&text), &parsed));
     assert_true(process_equal(parsed, id));
     owner_namer_init(&other, "db2");
-    assert_false(owner_parse(&other, bytes_of(text.data, text.size), &parsed));
+    assert_false(owner_parse(&other, buf_bytes(&text), &parsed));
     owner_namer_init(&other, "db1_x"); /* The next daemon of this host. */
-    assert_true(owner_parse(&other, bytes_of(text.data, text.size), &parsed));
+    assert_true(owner_parse(&other, buf_bytes(&text), &parsed));
     memcpy(other.boot, "zzzzzzzz", 8); /* Another boot. */
-    assert_false(owner_parse(&other, bytes_of(text.data, text.size), &parsed));
+    assert_false(owner_parse(&other, buf_bytes(&text), &parsed));
     for (size_t n = 0; n < text.size; n++) /* No truncation causes a read past the end. */
         (void)owner_parse(&namer, bytes_of(text.data, n), &parsed);
     buf_deinit(&text);
@@ -484,7 +484,7 @@ static void test_malformed_owner_id_is_rejected(void **state)
     for (size_t i = 0; i < sizeof rest / sizeof rest[0]; i++) {
         struct buf text = BUF_INIT;
         buf_printf(&text, "h/%s/%s", namer.boot, rest[i]);
-        assert_false(owner_parse(&namer, bytes_of(text.data, text.size), &parsed));
+        assert_false(owner_parse(&namer, buf_bytes(&text), &parsed));
         buf_deinit(&text);
     }
     assert_false(owner_parse(&namer, bytes_of(NULL, 0), &parsed));

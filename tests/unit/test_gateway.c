@@ -20,7 +20,7 @@
 
 static struct bytes bytes_of_buf(const struct buf *b)
 {
-    return bytes_of(b->data, b->size);
+    return buf_bytes(b);
 }
 
 static struct buf made(struct bytes subject, struct bytes id)

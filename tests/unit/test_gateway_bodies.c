@@ -28,7 +28,7 @@ static struct buf text(const char *s)
 
 static struct bytes all(const struct buf *b)
 {
-    return bytes_of(b->data, b->size);
+    return buf_bytes(b);
 }
 
 /* ---- FleetLock --------------------------------------------------------------------------- */

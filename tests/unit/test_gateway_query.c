@@ -16,7 +16,7 @@
 
 static struct bytes content(const struct buf *b)
 {
-    return bytes_of(b->data, b->size);
+    return buf_bytes(b);
 }
 
 static void assert_bytes(const struct buf *b, struct bytes wanted, const char *what)

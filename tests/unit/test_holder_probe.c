@@ -99,7 +99,7 @@ static void send_command(struct raw *r,
     pack_add(&packed, &command.base);
     frame.id = 7;
     frame.body_case = HF__CLIENT_FRAME__BODY_COMMAND;
-    frame.command = pack_binary(bytes_of(packed.data, packed.size));
+    frame.command = pack_binary(buf_bytes(&packed));
     raw_send_message(r, &frame.base);
     buf_deinit(&packed);
 }

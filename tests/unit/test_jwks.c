@@ -92,7 +92,7 @@ static void test_base64url_round_trips_and_rejects_invalid_input(void **state)
         assert_memory_equal(out.data + 1, pairs[i][0], out.size - 1);
         out.size = 0;
         base64url_encode(bytes_str(pairs[i][0]), &out);
-        assert_true(bytes_equal(bytes_of(out.data, out.size), bytes_str(pairs[i][1])));
+        assert_true(bytes_equal(buf_bytes(&out), bytes_str(pairs[i][1])));
         buf_deinit(&out);
     }
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
@@ -110,7 +110,7 @@ static int verify(const struct jwks *keys, const char *text, const char *want_pa
     const char *reason = NULL;
     int result = jws_verify(keys, bytes_str(text), &payload, &typ, &reason);
     if (result == 0 && want_payload != NULL)
-        assert_true(bytes_equal(bytes_of(payload.data, payload.size), bytes_str(want_payload)));
+        assert_true(bytes_equal(buf_bytes(&payload), bytes_str(want_payload)));
     if (result != 0)
         assert_true(payload.size == 0 && typ == NULL && reason != NULL);
     buf_deinit(&payload);

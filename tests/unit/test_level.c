@@ -42,7 +42,7 @@ static uint32_t level_of(const Hf__Command *c)
 {
     struct buf packed = BUF_INIT;
     pack_add(&packed, &c->base);
-    uint32_t level = level_of_command(bytes_of(packed.data, packed.size));
+    uint32_t level = level_of_command(buf_bytes(&packed));
     buf_deinit(&packed);
     return level;
 }

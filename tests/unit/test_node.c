@@ -224,7 +224,7 @@ static Hf__Result command(struct cluster *c, struct raw *r, Hf__Command *command
     command->seq = command->op == LOCK_OP_SESSION_OPEN ? 0 : ++c->seq;
     pack_add(&packed, &command->base);
     frame.body_case = HF__CLIENT_FRAME__BODY_COMMAND;
-    frame.command = pack_binary(bytes_of(packed.data, packed.size));
+    frame.command = pack_binary(buf_bytes(&packed));
     const Hf__NodeFrame *f = ask(c, r, &frame);
     buf_deinit(&packed);
     assert_int_equal(f->body_case, HF__NODE_FRAME__BODY_RESULT);

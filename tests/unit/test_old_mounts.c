@@ -81,7 +81,7 @@ static void send_rename(const char *from, uint64_t parent_id, uint64_t seq)
     pack_add(&packed, &c.base);
     frame.id = 7;
     frame.body_case = HF__CLIENT_FRAME__BODY_COMMAND;
-    frame.command = pack_binary(bytes_of(packed.data, packed.size));
+    frame.command = pack_binary(buf_bytes(&packed));
     raw_send_message(&caller, &frame.base);
     buf_deinit(&packed);
 }

@@ -359,7 +359,7 @@ static void test_number_of_roles_is_limited(void **state)
             buf_printf(&text, "%s\"r%d\":{\"allow\":[{\"verbs\":[\"read\"],\"paths\":[\"p%d\"]}]}",
                        i > 0 ? "," : "", i, i);
         buf_printf(&text, "}}");
-        int result = policy_parse(bytes_of(text.data, text.size), &policy, &sentence);
+        int result = policy_parse(buf_bytes(&text), &policy, &sentence);
         assert_int_equal(result, n == 1024 ? 0 : -EINVAL);
         for (int i = 0; i < n && policy != NULL; i++) {
             char role[16], path[16];

@@ -173,7 +173,7 @@ static void test_rights_agree_with_policy_allows_on_random_policies(void **state
             struct buf path = BUF_INIT, deeper = BUF_INIT;
             add_path(&path, &seed);
             enum policy_verb verb = (enum policy_verb)dice(&seed, POLICY_N_VERBS);
-            struct bytes p = bytes_of(path.data, path.size);
+            struct bytes p = buf_bytes(&path);
             if (policy_allows(policy, &subject, verb, p, NULL) !=
                 policy_rights_allow(rights, verb, p))
                 fail_msg("%s: %s %.*s", (const char *)text.data, policy_verb_name(verb),
@@ -181,15 +181,15 @@ static void test_rights_agree_with_policy_allows_on_random_policies(void **state
             struct buf other = BUF_INIT;
             respell(p, &other);
             if (policy_rights_allow(rights, verb, p) !=
-                    policy_rights_allow(rights, verb, bytes_of(other.data, other.size)) ||
+                    policy_rights_allow(rights, verb, buf_bytes(&other)) ||
                 policy_rights_below(rights, verb, p) !=
-                    policy_rights_below(rights, verb, bytes_of(other.data, other.size)))
+                    policy_rights_below(rights, verb, buf_bytes(&other)))
                 fail_msg("%s: %s %.*s is not %.*s", (const char *)text.data, policy_verb_name(verb),
                          (int)p.size, (const char *)p.data, (int)other.size, (char *)other.data);
             buf_deinit(&other);
             buf_printf(&deeper, "%.*s/", (int)p.size, (const char *)p.data);
             add_path(&deeper, &seed);
-            if (policy_rights_allow(rights, verb, bytes_of(deeper.data, deeper.size)))
+            if (policy_rights_allow(rights, verb, buf_bytes(&deeper)))
                 assert_true(policy_rights_below(rights, verb, p));
             buf_deinit(&path);
             buf_deinit(&deeper);

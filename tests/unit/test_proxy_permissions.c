@@ -299,10 +299,10 @@ static void frame_with_too_many_fields_does_not_fit(void **state)
     buf_add(&frame, "\x08\x81\x01", 3); /* The ID. */
     for (unsigned n = 1; n < PROXY_FRAME_FIELDS_MAX; n++)
         buf_add(&frame, "\x22\x02\x08\x01", 4); /* A query. */
-    assert_true(proxy_frame_fits(bytes_of(frame.data, frame.size)));
+    assert_true(proxy_frame_fits(buf_bytes(&frame)));
     assert_false(proxy_frame_fits(bytes_of(frame.data, frame.size - 1)));
     buf_add(&frame, "\x22\x00", 2);
-    assert_false(proxy_frame_fits(bytes_of(frame.data, frame.size)));
+    assert_false(proxy_frame_fits(buf_bytes(&frame)));
     buf_deinit(&frame);
 }
 

@@ -21,8 +21,7 @@ static int judge(uint32_t kind, const char *content)
     inode.number = 7;
     pack_add(&packed, &inode.base);
     assert_int_equal(records_new(&r), 0);
-    records_put(r, &place, kind,
-                content != NULL ? bytes_str(content) : bytes_of(packed.data, packed.size));
+    records_put(r, &place, kind, content != NULL ? bytes_str(content) : buf_bytes(&packed));
     records_commit(r);
     int result = saved_check_compat(r);
     records_close(r);

@@ -230,9 +230,8 @@ static void test_due_deadline_causes_exactly_one_tick(void **state)
     m.op = LOCK_OP_SESSION_OPEN;
     m.ttl_ms = 40;
     pack_add(&packed, &m.base);
-    assert_int_equal(
-        replica_submit(rig.r, rig.now_ns, 1, REPLICA_ORDINARY, bytes_of(packed.data, packed.size)),
-        REPLICA_OK);
+    assert_int_equal(replica_submit(rig.r, rig.now_ns, 1, REPLICA_ORDINARY, buf_bytes(&packed)),
+                     REPLICA_OK);
     buf_deinit(&packed);
     (void)rig_flush(&rig);
     rig_ack_all(&rig, 2);

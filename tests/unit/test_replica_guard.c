@@ -628,8 +628,7 @@ static unsigned heartbeat_rate(uint64_t rules_off)
     /* Make node 4 a spare, which the core stops sending to, keeping its last_send. */
     struct raft_configuration c;
     struct buf encoded = BUF_INIT;
-    assert_int_equal(
-        codec_configuration_decode(bytes_of(rig.r->conf_seen.data, rig.r->conf_seen.size), &c), 0);
+    assert_int_equal(codec_configuration_decode(buf_bytes(&rig.r->conf_seen), &c), 0);
     c.servers[3].role = RAFT_SPARE;
     codec_configuration_encode(&c, &encoded);
     raft_configuration_close(&c);

@@ -60,9 +60,8 @@ static bool ask_for_held(const char *owner, uint64_t wait_ms)
     c.mode = LOCK_EXCLUSIVE;
     c.wait_ms = wait_ms;
     pack_add(&packed, &c.base);
-    assert_int_equal(
-        replica_submit(rig.r, rig.now_ns, 1, REPLICA_ORDINARY, bytes_of(packed.data, packed.size)),
-        REPLICA_OK);
+    assert_int_equal(replica_submit(rig.r, rig.now_ns, 1, REPLICA_ORDINARY, buf_bytes(&packed)),
+                     REPLICA_OK);
     buf_deinit(&packed);
     uint64_t wake_ns = rig_flush(&rig);
     bool made = replica_view(rig.r).last_index > last;
@@ -178,9 +177,8 @@ static void submit_session_command(enum lock_op op, uint64_t session_id, uint64_
     c.seq = session_id != 0 ? ++seq : 0;
     c.ttl_ms = ttl_ms;
     pack_add(&packed, &c.base);
-    assert_int_equal(
-        replica_submit(rig.r, rig.now_ns, 1, REPLICA_KEEPALIVE, bytes_of(packed.data, packed.size)),
-        REPLICA_OK);
+    assert_int_equal(replica_submit(rig.r, rig.now_ns, 1, REPLICA_KEEPALIVE, buf_bytes(&packed)),
+                     REPLICA_OK);
     buf_deinit(&packed);
     (void)rig_flush(&rig);
 }

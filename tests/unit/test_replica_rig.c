@@ -171,7 +171,7 @@ struct bytes rig_configuration(unsigned n_voters, unsigned n_standbys)
     }
     codec_configuration_encode(&c, &encoded);
     raft_configuration_close(&c);
-    return bytes_of(encoded.data, encoded.size);
+    return buf_bytes(&encoded);
 }
 
 struct bytes rig_command(uint32_t op)

@@ -199,8 +199,8 @@ static void test_editor_variants_load_or_report_the_cause(void **state)
         for (size_t k = 0; k < sizeof ways / sizeof ways[0]; k++) {
             struct buf text = BUF_INIT;
             char *sentence = NULL;
-            ways[k].save(bytes_of(clean.data, clean.size), &text);
-            save(kinds[i].file, bytes_of(text.data, text.size));
+            ways[k].save(buf_bytes(&clean), &text);
+            save(kinds[i].file, buf_bytes(&text));
             int rv = kinds[i].read(&sentence);
             bool right = ways[k].refusal == NULL
                              ? rv == 0
@@ -211,7 +211,7 @@ static void test_editor_variants_load_or_report_the_cause(void **state)
             free(sentence);
             buf_deinit(&text);
         }
-        save(kinds[i].file, bytes_of(clean.data, clean.size));
+        save(kinds[i].file, buf_bytes(&clean));
         buf_deinit(&clean);
     }
 }
@@ -342,7 +342,7 @@ static void test_pem_blocks_are_accepted_in_any_order(void **state)
             buf_add(&all, one.data, one.size);
             buf_deinit(&one);
         }
-        save("all.pem", bytes_of(all.data, all.size));
+        save("all.pem", buf_bytes(&all));
         if (pem_pair_load(at("all.pem"), at("all.pem"), &pair, &sentence) < 0)
             fail_msg("%s", sentence);
         assert_int_equal(pair.n_chain, 2);

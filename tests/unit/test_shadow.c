@@ -102,7 +102,7 @@ static void apply(unsigned n)
 {
     for (unsigned i = 0; i < n; i++) {
         commands_entry(&commands, 1 + (unsigned)random_below(&commands.rng, 12), &entry);
-        struct bytes b = bytes_of(entry.data, entry.size);
+        struct bytes b = buf_bytes(&entry);
         assert_int_equal(apply_log_entry(table, &arena, ++applied, b, NULL, NULL), 0);
         shadow_apply(shadow, applied, b);
     }

@@ -193,7 +193,7 @@ static void client_say(struct client *c, const char *text)
 {
     struct buf frame = BUF_INIT;
     frame_add(&frame, bytes_str(text));
-    assert_int_equal(tls_output(c->tls, bytes_of(frame.data, frame.size)), 0);
+    assert_int_equal(tls_output(c->tls, buf_bytes(&frame)), 0);
     buf_deinit(&frame);
 }
 

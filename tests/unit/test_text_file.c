@@ -49,7 +49,7 @@ static void test_text_is_normalized_or_its_encoding_is_rejected(void **state)
         const char *why = text_file_clean(&text);
         if (cases[i].clean != NULL) {
             assert_null(why);
-            assert_true(bytes_equal(bytes_of(text.data, text.size), bytes_str(cases[i].clean)));
+            assert_true(bytes_equal(buf_bytes(&text), bytes_str(cases[i].clean)));
         } else if (why == NULL || strstr(why, cases[i].why) == NULL) {
             fail_msg("case %zu: %s", i, why != NULL ? why : "taken");
         }
@@ -69,7 +69,7 @@ static void test_read_appends_and_enforces_the_size_limit(void **state)
     assert_int_equal(text.size, 0);
     assert_int_equal(text_file_read(path, 5, &text), 0);
     assert_int_equal(text_file_read(path, 5, &text), 0); /* Appended. */
-    assert_true(bytes_equal(bytes_of(text.data, text.size), bytes_str("1234512345")));
+    assert_true(bytes_equal(buf_bytes(&text), bytes_str("1234512345")));
     assert_int_equal(text_file_read("/", 5, &text), -EISDIR);
     assert_int_equal(text_file_read("/nonexistent", 5, &text), -ENOENT);
     buf_deinit(&text);

@@ -140,7 +140,7 @@ static void test_data_arrives_intact_in_chunks_of_any_size(void **state)
             buf_add(&sent, &x, sizeof x);
         }
         for (int i = 0; i < 2; i++) {
-            assert_int_equal(tls_output(p.side[i], bytes_of(sent.data, sent.size)), 0);
+            assert_int_equal(tls_output(p.side[i], buf_bytes(&sent)), 0);
             assert_int_equal(tls_output(p.side[i], bytes_of(NULL, 0)), 0);
         }
         pair_run(&p, piece);
@@ -282,7 +282,7 @@ static void test_key_update_loses_no_data(void **state)
         assert_int_equal(gnutls_record_send(x.gnutls, "two", 3), 3);
         assert_int_equal(gnutls_session_key_update(x.gnutls, 0), 0);
         assert_int_equal(gnutls_record_send(x.gnutls, "three", 5), 5);
-        assert_int_equal(tls_input(x.server, bytes_of(x.held.data, x.held.size), &x.plain), 0);
+        assert_int_equal(tls_input(x.server, buf_bytes(&x.held), &x.plain), 0);
         assert_int_equal(x.plain.size, 11);
         assert_memory_equal(x.plain.data, "onetwothree", 11);
         assert_int_equal(tls_output(x.server, bytes_str("back")), 0);
@@ -296,7 +296,7 @@ static void test_key_update_loses_no_data(void **state)
     x.held.size = 0;
     for (int i = 0; i < 100; i++)
         assert_int_equal(gnutls_session_key_update(x.gnutls, 0), 0);
-    assert_int_equal(tls_input(x.server, bytes_of(x.held.data, x.held.size), &x.plain), -EPROTO);
+    assert_int_equal(tls_input(x.server, buf_bytes(&x.held), &x.plain), -EPROTO);
     stranger_end(&x);
 }
 
@@ -356,7 +356,7 @@ static void test_invalid_input_yields_no_plaintext(void **state)
             struct buf *wire = tls_wire(p.side[0]);
             wire->data[random_below(&random, wire->size)] ^=
                 (uint8_t)(1u << random_below(&random, 8));
-            int rv = tls_input(p.side[1], bytes_of(wire->data, wire->size), &p.got[1]);
+            int rv = tls_input(p.side[1], buf_bytes(wire), &p.got[1]);
             /* A longer length makes it wait for more; anything else is an error. */
             assert_true(rv == -EPROTO || rv == -EACCES || rv == 0);
             assert_int_equal(p.got[1].size, 0);

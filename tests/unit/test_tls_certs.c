@@ -156,7 +156,7 @@ static void talk(struct meeting *m)
             struct buf *wire = tls_wire(m->side[i]);
             moved = moved || wire->size > 0;
             if (wire->size > 0 && m->status[!i] == 0)
-                m->status[!i] = tls_input(m->side[!i], bytes_of(wire->data, wire->size), &plain);
+                m->status[!i] = tls_input(m->side[!i], buf_bytes(wire), &plain);
             wire->size = 0;
         }
     }

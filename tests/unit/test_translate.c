@@ -178,7 +178,7 @@ static bool check(struct rig *rig, struct bytes in)
 
 static struct bytes packed(const struct rig *rig)
 {
-    return bytes_of(rig->packed.data, rig->packed.size);
+    return buf_bytes(&rig->packed);
 }
 
 static void test_intact_commands_decode_as_in_protobuf_c(void **state)
@@ -291,7 +291,7 @@ static void test_results_encode_as_in_protobuf_c(void **state)
         size_t mark = frame_begin(&expected);
         expected.size += protobuf_c_message_pack(&frame.base, buf_reserve(&expected, size));
         frame_end(&expected, mark);
-        assert_same_bytes(packed(rig), bytes_of(expected.data, expected.size));
+        assert_same_bytes(packed(rig), buf_bytes(&expected));
     }
     buf_deinit(&expected);
 }
@@ -338,9 +338,8 @@ static void test_equivalent_log_entry_encodings_are_applied_alike(void **state)
     struct buf turned = BUF_INIT;
     buf_add(&turned, own + ENTRY_HEAD_BYTES, (size_t)(p - own) - ENTRY_HEAD_BYTES);
     buf_add(&turned, own, ENTRY_HEAD_BYTES);
-    assert_int_equal(
-        apply_log_entry(t, &rig->arena, 3, bytes_of(turned.data, turned.size), count_stamps, &seen),
-        0);
+    assert_int_equal(apply_log_entry(t, &rig->arena, 3, buf_bytes(&turned), count_stamps, &seen),
+                     0);
     assert_int_equal(seen, 6);
     /* No part of a truncated entry is applied. */
     assert_int_not_equal(apply_log_entry(t, &rig->arena, 4, bytes_of(own, (size_t)(p - own) - 1),

@@ -66,7 +66,7 @@ static struct buf list_table(const struct lock_table *t)
 static bool views_agree(const struct lock_table *lapsed, const struct lock_table *closed)
 {
     struct buf a = list_table(lapsed), b = list_table(closed);
-    bool agree = bytes_equal(bytes_of(a.data, a.size), bytes_of(b.data, b.size));
+    bool agree = bytes_equal(buf_bytes(&a), buf_bytes(&b));
     if (!agree)
         printf("lapsed: %.*s\nclosed: %.*s\n", (int)a.size, a.data, (int)b.size, b.data);
     buf_deinit(&a);

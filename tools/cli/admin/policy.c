@@ -87,7 +87,7 @@ static int check(struct cli *cli, const struct cli_admin_options *opt, char **wo
     bool allowed = policy_allows(policy, &subject, verb, bytes_str(name), &why);
     free(name);
     if (cli->json)
-        (void)print_json(json_of(opt, words, allowed, bytes_of(why.data, why.size), policy));
+        (void)print_json(json_of(opt, words, allowed, buf_bytes(&why), policy));
     else
         (void)printf("%.*s\n", (int)why.size, (const char *)why.data);
     for (size_t i = 0; i < policy_n_warnings(policy) && !cli->json; i++)

@@ -144,7 +144,7 @@ void table_add_host(struct table *t, struct wire_origin origin)
     struct buf text = BUF_INIT;
     add(&text, bytes_str(wire_origin_prefix(origin)));
     add(&text, origin.host);
-    table_add(t, bytes_of(text.data, text.size));
+    table_add(t, buf_bytes(&text));
     buf_deinit(&text);
 }
 
@@ -152,6 +152,6 @@ void table_add_holder(struct table *t, const struct holder *h)
 {
     struct buf text = BUF_INIT;
     holder_describe(&text, h);
-    table_add(t, bytes_of(text.data, text.size));
+    table_add(t, buf_bytes(&text));
     buf_deinit(&text);
 }

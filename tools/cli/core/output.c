@@ -37,7 +37,7 @@ static void print_message(const char *message, bool may_block)
     if (may_block)
         (void)fwrite(out.data, 1, out.size, stderr);
     else
-        (void)log_out(bytes_of(out.data, out.size));
+        (void)log_out(buf_bytes(&out));
     buf_deinit(&out);
 }
 
@@ -204,7 +204,7 @@ void table_addf(struct table *t, const char *format, ...)
     va_start(args, format);
     buf_vprintf(&text, format, args);
     va_end(args);
-    table_add(t, bytes_of(text.data, text.size));
+    table_add(t, buf_bytes(&text));
     buf_deinit(&text);
 }
 

@@ -65,7 +65,7 @@ static int list(struct walk *w, struct bytes directory, struct bytes prefix)
     query.brief = true;
     do {
         struct page page = {0};
-        query.after = pack_binary(bytes_of(after.data, after.size));
+        query.after = pack_binary(buf_bytes(&after));
         status = cli_query(w->cli, &query, on_page, &page);
         const Hf__QueryReply *q = page.reply;
         more = status == 0 && q != NULL && q->more && q->n_nodes > 0;

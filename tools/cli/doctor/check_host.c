@@ -96,7 +96,7 @@ static char *try_handshake(struct tls_context *context)
     for (unsigned i = 0; i < ROUNDS_MAX && why == NULL; i++) {
         struct buf *wire = tls_wire(sides[i % 2]);
         struct tls_session *to = sides[(i + 1) % 2];
-        if (wire->size > 0 && tls_input(to, bytes_of(wire->data, wire->size), &plain) < 0) {
+        if (wire->size > 0 && tls_input(to, buf_bytes(wire), &plain) < 0) {
             const char *error = tls_session_error(to), *reason = strstr(error, ": ");
             why = xstrdup(reason != NULL ? reason + 2 : error);
         }

@@ -52,7 +52,7 @@ static void print_own(struct event_stream *s, const char *event, const char *key
 {
     struct buf line = BUF_INIT;
     add_own(s->cli, event, key, value, &line);
-    async_stdout_add(&s->out, bytes_of(line.data, line.size));
+    async_stdout_add(&s->out, buf_bytes(&line));
     buf_deinit(&line);
 }
 
@@ -71,7 +71,7 @@ static void on_event(void *arg, const Hf__Event *event)
         json_add_line(event_json(event), &line);
     else
         event_line(event, &line);
-    async_stdout_add(&s->out, bytes_of(line.data, line.size));
+    async_stdout_add(&s->out, buf_bytes(&line));
     buf_deinit(&line);
 }
 

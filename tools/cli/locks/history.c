@@ -47,7 +47,7 @@ static void add_ending(struct table *t, const Hf__HoldRecord *r)
     buf_printf(&text, "%s%s", is_finished ? "finished" : wire_ending_name(r->ending),
                r->broken_by.len > 0 ? " by " : "");
     buf_add(&text, r->broken_by.data, r->broken_by.len);
-    table_add(t, bytes_of(text.data, text.size));
+    table_add(t, buf_bytes(&text));
     buf_deinit(&text);
 }
 
@@ -88,7 +88,7 @@ static void add_totals(struct table *t, const Hf__HoldTotals *totals)
     buf_add(&name, totals->path.data, totals->path.len);
     if (name.size == 0 || name.data[name.size - 1] == '/')
         buf_printf(&name, "(other names)");
-    table_add(t, bytes_of(name.data, name.size));
+    table_add(t, buf_bytes(&name));
     add_duration(t, totals->waited_ms);
     add_duration(t, totals->held_ms);
     table_addf(t, "%llu", (unsigned long long)totals->holds);

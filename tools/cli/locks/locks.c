@@ -25,7 +25,7 @@ static void print_holder(const Hf__Hold *h)
     if (!holder_is_process(&holder) && !holder.origin.is_gateway)
         return;
     holder_describe(&text, &holder);
-    print_field("holder", bytes_of(text.data, text.size));
+    print_field("holder", buf_bytes(&text));
     buf_deinit(&text);
 }
 
@@ -69,13 +69,13 @@ static void print_blockers(const Hf__Node *node)
         blocker_describe(&text, node->waiters[i]->blocker, pack_bytes(node->path));
         if (i + 1 < node->n_waiters)
             blocker_describe(&next, node->waiters[i + 1]->blocker, pack_bytes(node->path));
-        if (bytes_equal(bytes_of(text.data, text.size), bytes_of(next.data, next.size)))
+        if (bytes_equal(buf_bytes(&text), buf_bytes(&next)))
             continue;
         if (first == i)
             buf_printf(&out, "waiter %zu is blocked by ", i + 1);
         else
             buf_printf(&out, "waiters %zu to %zu are blocked by ", first + 1, i + 1);
-        text_add(&out, bytes_of(text.data, text.size));
+        text_add(&out, buf_bytes(&text));
         (void)printf("%.*s\n", (int)out.size, (const char *)out.data);
         out.size = 0;
         first = i + 1;
@@ -346,7 +346,7 @@ static int list_all(struct cli *cli, const char *prefix, struct listing *l)
     query.limit = PAGE;
     query.brief = true;
     do {
-        query.after = pack_binary(bytes_of(l->after.data, l->after.size));
+        query.after = pack_binary(buf_bytes(&l->after));
         l->more = false;
         /* The query points into the old cursor, so on_list() must write to a new buffer. */
         struct buf cursor = l->after;

@@ -38,7 +38,7 @@ static void print_waiting(const struct run *r, unsigned i, struct bytes held, co
         struct buf who = BUF_INIT;
         holder_describe(&who, &holder);
         buf_printf(&text, "; that is ");
-        text_add(&text, bytes_of(who.data, who.size));
+        text_add(&text, buf_bytes(&who));
         buf_deinit(&who);
     }
     cli_report("%s %.*s", r->wait_prefix, (int)text.size, (const char *)text.data);

@@ -80,7 +80,7 @@ static void add_name(struct buf *out, const struct node_report *node)
 
 static json_t *take_text(struct buf *text)
 {
-    json_t *value = text_json(bytes_of(text->data, text->size));
+    json_t *value = text_json(buf_bytes(text));
     buf_deinit(text);
     return value;
 }

@@ -109,6 +109,6 @@ void text_width_fit(struct buf *out, struct bytes value, size_t width, enum text
 {
     struct buf text = BUF_INIT;
     utf8_escape(&text, value);
-    text_width_fit_escaped(out, bytes_of(text.data, text.size), width, cut);
+    text_width_fit_escaped(out, buf_bytes(&text), width, cut);
     buf_deinit(&text);
 }

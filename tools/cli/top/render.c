@@ -186,7 +186,7 @@ static void add_who(const struct top_frame *p, struct buf *out, const struct top
         buf_printf(&text, ", ");
     }
     buf_printf(&text, "%s", party->holder);
-    add_cell(p, out, COLUMN_WHO, bytes_of(text.data, text.size));
+    add_cell(p, out, COLUMN_WHO, buf_bytes(&text));
     buf_deinit(&text);
 }
 
@@ -222,7 +222,7 @@ draw_text(struct buf *out, size_t width, const char *attribute, const char *form
     buf_vprintf(&text, format, args);
     va_end(args);
     buf_printf(out, "%s", attribute);
-    text_width_fit(out, bytes_of(text.data, text.size), width, TEXT_CUT_END);
+    text_width_fit(out, buf_bytes(&text), width, TEXT_CUT_END);
     if (attribute[0] != '\0')
         buf_printf(out, PLAIN);
     buf_deinit(&text);

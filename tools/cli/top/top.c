@@ -160,7 +160,7 @@ static int load(struct top *t)
         struct buf pending = p.after;
         p.after = BUF_INIT;
         p.more = false;
-        query.after = pack_binary(bytes_of(pending.data, pending.size));
+        query.after = pack_binary(buf_bytes(&pending));
         status = cli_query(t->cli, &query, on_page, &p);
         buf_deinit(&pending);
     } while (status == 0 && p.more);

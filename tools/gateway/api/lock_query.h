@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_TOOLS_GATEWAY_API_LOCK_QUERY_H
 #define HOLDFAST_TOOLS_GATEWAY_API_LOCK_QUERY_H
 
-#include "tools/gateway/codec/buf_view.h"
+#include "raftstore/base/buf.h"
 #include "tools/gateway/http/request.h"
 
 /* Add "owner_id" to a JSON object: the cluster's owner string in the form shown to API clients, or

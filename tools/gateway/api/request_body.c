@@ -291,7 +291,7 @@ static bool parse_object(struct http_request *request,
     json_error_t error;
     const char *name;
     json_t *v;
-    if (json_is_too_large(bytes_of(request->body.data, request->body.size))) {
+    if (json_is_too_large(buf_bytes(&request->body))) {
         problem_respond(request, &PROBLEM_BAD_REQUEST, "invalid request body: " JSON_TOO_LARGE);
         return false;
     }
@@ -321,7 +321,7 @@ static bool parse_body(struct http_request *request,
                        struct request_body *f)
 {
     struct json_member members[FIELDS];
-    int n = json_read_simple(bytes_of(request->body.data, request->body.size), members, FIELDS);
+    int n = json_read_simple(buf_bytes(&request->body), members, FIELDS);
     if (n < 0 && !parse_object(request, required, allowed, f))
         return false;
     for (int i = 0; i < n; i++)

@@ -9,10 +9,10 @@
  * event or a lost response delays the client by one poll. */
 #include "tools/gateway/api/wait.h"
 
+#include "raftstore/base/buf.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/handlers.h"
-#include "tools/gateway/codec/buf_view.h"
 #include "tools/gateway/codec/json_write.h"
 #include "tools/gateway/codec/owner_id.h"
 

@@ -124,7 +124,7 @@ void owner_show(struct bytes owner, struct buf *out)
     struct bytes id;
     struct buf text = BUF_INIT;
     if (id_part(owner, &id) && percent_decode(&text, id) == 0)
-        owner = bytes_of(text.data, text.size);
+        owner = buf_bytes(&text);
     buf_add(out, owner.data, owner.size);
     buf_deinit(&text);
 }
@@ -141,8 +141,8 @@ bool owner_is_of(struct bytes owner, struct bytes subject)
     struct buf text = BUF_INIT, made = BUF_INIT;
     bool is = id_part(owner, &id) && id.size > 0 && percent_decode(&text, id) == 0;
     if (is) {
-        owner_make(subject, bytes_of(text.data, text.size), &made);
-        is = bytes_equal(bytes_of(made.data, made.size), owner);
+        owner_make(subject, buf_bytes(&text), &made);
+        is = bytes_equal(buf_bytes(&made), owner);
     }
     buf_deinit(&text);
     buf_deinit(&made);

@@ -11,7 +11,7 @@
 
 static struct bytes content(const struct buf *b)
 {
-    return bytes_of(b->data, b->size);
+    return buf_bytes(b);
 }
 
 static bool is_word(struct bytes text, const char *word)

@@ -35,7 +35,7 @@ const char *fleetlock_body_read(struct buf *body, struct fleetlock_body *ret)
     const char *error = text_file_clean(body);
     if (error != NULL)
         return error;
-    if (json_is_too_large(bytes_of(body->data, body->size)))
+    if (json_is_too_large(buf_bytes(body)))
         return JSON_TOO_LARGE;
     if (body->size > 0)
         b.root = json_loadb((const char *)body->data, body->size, JSON_REJECT_DUPLICATES, NULL);

@@ -27,7 +27,7 @@ const char *terraform_lock_info_read(struct buf *body, struct terraform_lock_inf
 {
     struct terraform_lock_info info = {0};
     const char *error = text_file_clean(body);
-    if (error == NULL && json_is_too_large(bytes_of(body->data, body->size)))
+    if (error == NULL && json_is_too_large(buf_bytes(body)))
         error = JSON_TOO_LARGE;
     if (error == NULL && body->size > 0) {
         info.root = json_loadb((const char *)body->data, body->size, JSON_REJECT_DUPLICATES, NULL);

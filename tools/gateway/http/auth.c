@@ -1,7 +1,7 @@
 #include "tools/gateway/http/auth.h"
 
+#include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
-#include "tools/gateway/codec/buf_view.h"
 #include "tools/gateway/http/conn.h"
 #include "tools/gateway/http/subject_quota.h"
 

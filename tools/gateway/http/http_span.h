@@ -6,7 +6,7 @@
 #ifndef HOLDFAST_TOOLS_GATEWAY_HTTP_HTTP_SPAN_H
 #define HOLDFAST_TOOLS_GATEWAY_HTTP_HTTP_SPAN_H
 
-#include "tools/gateway/codec/buf_view.h"
+#include "raftstore/base/buf.h"
 #include "tools/gateway/http/request.h"
 
 /* Set the span's request attributes once the headers have arrived. */

@@ -52,7 +52,7 @@ struct buf problem_begin(const struct problem *p, const char *format, ...)
     va_start(args, format);
     buf_vprintf(&detail, format, args);
     va_end(args);
-    struct buf o = document(p, bytes_of(detail.data, detail.size));
+    struct buf o = document(p, buf_bytes(&detail));
     buf_deinit(&detail);
     return o;
 }
@@ -73,7 +73,7 @@ void problem_respond(struct http_request *request, const struct problem *p, cons
     va_start(args, format);
     buf_vprintf(&text, format, args);
     va_end(args);
-    struct bytes detail = bytes_of(text.data, text.size);
+    struct bytes detail = buf_bytes(&text);
     struct buf o = document(p, detail);
     if (request->kind == ENDPOINT_PRE_REBOOT || request->kind == ENDPOINT_STEADY_STATE) {
         json_add_text(&o, "kind", p->name); /* Error members of the FleetLock protocol. */

@@ -36,7 +36,7 @@ static bool adopt_context(struct http_request *request)
     (void)MHD_get_connection_values(request->mhd, MHD_HEADER_KIND, on_header, &h);
     bool valid = h.n_parents == 1 && trace_parse(bytes_str(h.parent), &request->trace);
     if (valid)
-        (void)trace_state_parse(bytes_of(h.state.data, h.state.size), request->trace.state);
+        (void)trace_state_parse(buf_bytes(&h.state), request->trace.state);
     else
         LOG_DEBUG("ignoring a malformed or repeated traceparent header", "n=%u bytes=%zu",
                   h.n_parents, strlen(h.parent));

@@ -118,7 +118,7 @@ static void parse_lock_id(struct http_request *request, struct bytes id)
     const char *error =
         percent_decode(&request->lock_id, id) < 0
             ? "invalid percent-encoding: '%' must be followed by two hexadecimal digits"
-            : lock_id_validate(bytes_of(request->lock_id.data, request->lock_id.size));
+            : lock_id_validate(buf_bytes(&request->lock_id));
     if (error != NULL)
         problem_respond(request, &PROBLEM_BAD_LOCK_ID, "%s", error);
 }

@@ -85,7 +85,7 @@ static int parse(const char *word, struct cert_spec *ret)
         ret->names[n++] = name;
     }
     buf_printf(&uri, IDENTITY_SCHEME "%s", ret->text);
-    int rv = identity_parse(bytes_of(uri.data, uri.size), &ret->identity);
+    int rv = identity_parse(buf_bytes(&uri), &ret->identity);
     buf_deinit(&uri);
     if (rv == 0)
         return EXIT_DONE;

@@ -70,7 +70,7 @@ int host_complete_config(const char *path, const char *text)
         if (line[0] != '#' && !has_option(&config, line, strcspn(line, " \n")))
             buf_add(&out, line, strcspn(line, "\n") + 1);
     if (rv == 0 && out.size > old_size)
-        rv = durable_file_replace(path, bytes_of(out.data, out.size), 0644, NULL);
+        rv = durable_file_replace(path, buf_bytes(&out), 0644, NULL);
     int code = rv == 0 ? EXIT_DONE
                        : cli_fail(EXIT_CANT_WRITE, "cannot add the cluster's options to %s: %s",
                                   path, message != NULL ? message : strerror(-rv));

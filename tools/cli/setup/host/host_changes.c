@@ -53,8 +53,7 @@ int host_print_result(int code)
     if (code != EXIT_DONE || kept_result == NULL)
         return code;
     describe_host(&now);
-    bool is_same =
-        bytes_equal(bytes_of(now.data, now.size), bytes_of(state_before.data, state_before.size));
+    bool is_same = bytes_equal(buf_bytes(&now), buf_bytes(&state_before));
     buf_deinit(&now);
     (void)json_object_set_new(kept_result, "changed", json_boolean(has_other_change || !is_same));
     return print_json(kept_result);

@@ -181,7 +181,7 @@ int host_set_members(const char *const *members, bool standby)
             add_members(&text, members, standby);
         added |= ours;
     }
-    int rv = durable_file_replace(HOST_NODE_CONF, bytes_of(text.data, text.size), 0644, NULL);
+    int rv = durable_file_replace(HOST_NODE_CONF, buf_bytes(&text), 0644, NULL);
     int code =
         rv == 0 ? EXIT_DONE
                 : cli_fail(EXIT_CANT_WRITE, "cannot write " HOST_NODE_CONF ": %s", strerror(-rv));

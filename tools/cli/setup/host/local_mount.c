@@ -139,7 +139,7 @@ static int remove_from_fstab(void)
     const char *const reload[] = {"systemctl", "daemon-reload", NULL};
     struct buf text = BUF_INIT;
     int n = read_fstab(&text);
-    int rv = n > 0 ? durable_file_replace(FSTAB, bytes_of(text.data, text.size), 0644, NULL) : n;
+    int rv = n > 0 ? durable_file_replace(FSTAB, buf_bytes(&text), 0644, NULL) : n;
     buf_deinit(&text);
     if (rv < 0)
         return cli_fail(EXIT_CANT_WRITE,

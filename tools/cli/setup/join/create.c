@@ -78,14 +78,12 @@ static int make_certificate(const char *kind, const char *name, const char *dir)
     if (code == EXIT_DONE)
         code = host_make_csr(dir, &request);
     if (code == EXIT_DONE &&
-        ca_sign(HOST_CA_DIR, &identity, NULL, bytes_of(request.data, request.size), DAYS, &crt,
-                &message) < 0)
+        ca_sign(HOST_CA_DIR, &identity, NULL, buf_bytes(&request), DAYS, &crt, &message) < 0)
         code = cli_fail(EXIT_REFUSED, "%s", message);
     if (code == EXIT_DONE && ca_read(HOST_CA_DIR, &authority, &message) < 0)
         code = cli_fail(EXIT_REFUSED, "%s", message);
     if (code == EXIT_DONE)
-        code = host_write_tls(dir, bytes_of(crt.data, crt.size),
-                              bytes_of(authority.data, authority.size));
+        code = host_write_tls(dir, buf_bytes(&crt), buf_bytes(&authority));
     buf_deinit(&request);
     buf_deinit(&crt);
     buf_deinit(&authority);

@@ -109,10 +109,9 @@ static void forget(struct saved_path *s)
 static int restore(const char *path, const struct saved_path *old)
 {
     const struct durable_file_owner owner = {old->st.st_uid, old->st.st_gid};
-    struct bytes data = bytes_of(old->data.data, old->data.size);
+    struct bytes data = buf_bytes(&old->data);
     struct saved_path now;
-    bool is_same = save(path, &now) == 0 && now.exists &&
-                   bytes_equal(data, bytes_of(now.data.data, now.data.size));
+    bool is_same = save(path, &now) == 0 && now.exists && bytes_equal(data, buf_bytes(&now.data));
     forget(&now);
     if (old->is_kept || (!old->exists && !now.exists))
         return 0;

@@ -169,8 +169,7 @@ static void handle_join(int fd, const char *from)
         LOG_WARN("invalid join request", "from=%s why=%s", from, log_quote(bytes_str(message)));
         return;
     }
-    json_t *reply = join_request_respond(&admission, bytes_of(request.data, request.size),
-                                         &log_fields, &new_node);
+    json_t *reply = join_request_respond(&admission, buf_bytes(&request), &log_fields, &new_node);
     bool refused = json_object_get(reply, "error") != NULL;
     if (refused)
         (void)sleep(REFUSED_S);
