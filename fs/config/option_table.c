@@ -281,7 +281,7 @@ record_setting(struct options *o, const struct option_row *row, const char *name
             free(o->settings[i].value);
         }
     }
-    o->settings = xrealloc(o->settings, (n + 1) * sizeof *o->settings);
+    ARRAY_RESERVE(o->settings, n, o->n_settings_alloc);
     o->settings[n] =
         (struct mount_setting){xstrdup(name), value != NULL ? xstrdup(value) : NULL, row->argument};
     o->n_settings = n + 1;

@@ -89,7 +89,7 @@ struct options {
     struct rate_limit rate;
     /* For --check: the last occurrence of each option that has an effect, in the order read. */
     struct mount_setting *settings;
-    unsigned n_settings;
+    unsigned n_settings, n_settings_alloc;
 };
 
 /* Return the file named by --config or -o config= (malloc()ed), or NULL if there is none. */

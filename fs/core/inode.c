@@ -489,7 +489,7 @@ static void move_descendants(struct inode_table *t, const struct inode *top, con
     for (struct inode *i = next_below(top, top); i != NULL; i = next_below(top, i)) {
         if (strncmp(i->path, top->path, size) != 0 || i->path[size] != '/')
             continue;
-        list = xgrow(list, n, &n_alloc, sizeof *list);
+        ARRAY_RESERVE(list, n, n_alloc);
         list[n++] = (struct descendant){i->serial, i};
     }
     if (n > 1)

@@ -114,7 +114,7 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     set(i, m);
     inode_insert(r->table, i, m->by_path);
     saved_begin(r->table->saved, &i->saved, &inode_saved_type, place);
-    r->found = xgrow(r->found, r->n, &r->n_alloc, sizeof r->found[0]);
+    ARRAY_RESERVE(r->found, r->n, r->n_alloc);
     r->found[r->n++] = (struct found){i, m->parent};
     return true;
 }

@@ -33,7 +33,7 @@ static void drop_pages(struct dir_handle *d)
 
 void dir_handle_add_page(struct fs *fs, struct dir_handle *d, uint64_t first, const char *after)
 {
-    d->pages = xrealloc(d->pages, (d->n_pages + 1) * sizeof d->pages[0]);
+    ARRAY_RESERVE(d->pages, d->n_pages, d->n_pages_alloc);
     d->pages[d->n_pages++] = (struct dir_page){first, xstrdup(after)};
     changed(fs, d);
 }

@@ -31,7 +31,7 @@ struct dir_handle {
     unsigned n_refs;        /* One for the kernel, and one for each request in flight. */
     struct inode *inode;    /* Holds a reference. */
     struct dir_page *pages; /* Every page read so far, in order. */
-    size_t n_pages;
+    size_t n_pages, n_pages_alloc;
     size_t at;                 /* Index of the current page in `pages`. */
     struct dir_entry *entries; /* Entries of the current page. */
     size_t n_entries;

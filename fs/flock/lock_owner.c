@@ -218,7 +218,7 @@ void lock_owner_use_handle(struct lock_owner *l, struct handle *h)
     if (h == l->handle || h == old)
         return;
     if (!has_used(l, h)) {
-        l->used = xrealloc(l->used, (l->n_used + 1) * sizeof l->used[0]);
+        ARRAY_RESERVE(l->used, l->n_used, l->n_used_alloc);
         l->used[l->n_used++] = h->number;
     }
     handle_ref(h);

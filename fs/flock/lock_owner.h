@@ -83,7 +83,7 @@ struct lock_owner {
      * otherwise NULL. */
     struct handle *latest;
     uint64_t *used; /* The numbers of all open files that have been `latest`. Owned. */
-    size_t n_used;
+    size_t n_used, n_used_alloc;
     char *text;                /* The string that identifies this owner in the cluster. Owned. */
     struct byte_ranges ranges; /* The ranges that were granted to the program. */
     uint64_t token;            /* Fencing token of the latest grant. */

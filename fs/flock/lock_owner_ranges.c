@@ -113,7 +113,7 @@ int range_records_load(struct fs *fs, struct range_records *ret)
             error = -EBADMSG;
             break;
         }
-        ret->list = xgrow(ret->list, ret->n, &n_alloc, sizeof ret->list[0]);
+        ARRAY_RESERVE(ret->list, ret->n, n_alloc);
         ret->list[ret->n++] = (struct range_record){
             m->locker, m->range->start, m->range->end_inverted, r.place, m->range->mode};
         arena_reset(&arena);

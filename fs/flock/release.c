@@ -247,7 +247,7 @@ find_alike(const struct lock_owner *first, uid_t uid, const struct lineage *call
             break;
         if (l == first || !holds_alike(l, first) || !lock_owner_authorized(l, uid, caller))
             continue;
-        found.owners = xgrow(found.owners, found.n, &n_alloc, sizeof(struct lock_owner *));
+        ARRAY_RESERVE(found.owners, found.n, n_alloc);
         found.owners[found.n++] = l;
         lock_owner_ref(l);
     }

@@ -90,8 +90,7 @@ static bool is_same_command(const struct written_command *a, const struct writte
 
 static void add_step(struct write_plan *p, struct written_command step)
 {
-    if ((p->n_steps & (p->n_steps + 1)) == 0)
-        p->steps = xrealloc(p->steps, (2 * p->n_steps + 1) * sizeof step);
+    ARRAY_RESERVE(p->steps, p->n_steps, p->n_steps_alloc);
     p->steps[p->n_steps++] = step;
 }
 

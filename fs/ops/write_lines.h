@@ -32,7 +32,7 @@ struct write_context {
 struct write_plan {
     int error;                     /* EINVAL or EFBIG; then no step may run. */
     struct written_command *steps; /* Owned, with their notes. */
-    size_t n_steps;
+    size_t n_steps, n_steps_alloc;
     struct open_line next;    /* The descriptor's line after the call. */
     bool starts_with_command; /* The first line is a command, which may be invalid or incomplete. */
     bool ends_in_note;        /* The write leaves a line open that cannot become a command. */

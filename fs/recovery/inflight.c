@@ -245,7 +245,7 @@ ssize_t inflight_reply(struct inflight *in, struct iovec *parts, int n)
     in->replied |= head->unique == current_request(in)->unique;
     if (in->records == NULL)
         return writev(in->fd, parts, n);
-    in->replies = xgrow(in->replies, in->n_replies, &in->n_replies_alloc, sizeof in->replies[0]);
+    ARRAY_RESERVE(in->replies, in->n_replies, in->n_replies_alloc);
     struct reply *a = &in->replies[in->n_replies++];
     *a = (struct reply){.unique = head->unique, .offset = in->out.size};
     for (int i = 0; i < n; i++)

@@ -92,7 +92,7 @@ int leases_restore(struct fs *fs)
             records_remove(fs->saved.records, &place);
             continue;
         }
-        found = xgrow(found, n, &n_alloc, sizeof found[0]);
+        ARRAY_RESERVE(found, n, n_alloc);
         found[n++] = (struct found_lease){m, r.place};
     }
     if (n > 0)

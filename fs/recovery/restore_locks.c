@@ -103,7 +103,7 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
     }
     for (size_t i = 0; l->handle != NULL && i < m->n_orphans; i++)
         flock_orphan_restore(l, m->orphans[i]);
-    all->list = xgrow(all->list, all->n, &all->n_alloc, sizeof all->list[0]);
+    ARRAY_RESERVE(all->list, all->n, all->n_alloc);
     all->list[all->n++] = f;
     return true;
 }

@@ -54,7 +54,7 @@ add(struct holders *h, struct holder holder, const uint32_t *pids, const uint64_
 {
     if (n == 0)
         return;
-    h->list = xgrow(h->list, h->n, &h->n_alloc, sizeof h->list[0]);
+    ARRAY_RESERVE(h->list, h->n, h->n_alloc);
     holder.successors = saved_successors_take(pids, n, starts, &holder.n_successors);
     h->list[h->n++] = holder;
 }
@@ -108,7 +108,7 @@ static void add_lease(struct holders *h, const Saved__Lease *m)
  * the search for the position starts at the end. */
 static void schedule_kill(struct holders *h, struct scheduled_kill k)
 {
-    h->kills = xgrow(h->kills, h->n_kills, &h->n_kills_alloc, sizeof h->kills[0]);
+    ARRAY_RESERVE(h->kills, h->n_kills, h->n_kills_alloc);
     size_t i = h->n_kills++;
     for (; i > h->n_killed && h->kills[i - 1].due_boot_ns > k.due_boot_ns; i--)
         h->kills[i] = h->kills[i - 1];

@@ -59,7 +59,7 @@ struct policy_composed {
     struct policy_subject subject;
     const char **roles; /* Owned copy of the role list, or NULL. ASCII names stay borrowed. */
     char **owned;
-    size_t n_owned;
+    size_t n_owned, n_owned_alloc;
 };
 
 void policy_subject_compose(const struct policy_subject *given, struct policy_composed *ret);

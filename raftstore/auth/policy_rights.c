@@ -63,10 +63,7 @@ static bool list_covers(const struct path_list *list, struct bytes path)
 
 static void list_add(struct path_list *list, const char *path)
 {
-    if (list->n == list->n_alloc) {
-        list->n_alloc = list->n_alloc == 0 ? 8 : list->n_alloc * 2;
-        list->paths = xrealloc(list->paths, list->n_alloc * sizeof *list->paths);
-    }
+    ARRAY_RESERVE(list->paths, list->n, list->n_alloc);
     list->paths[list->n++] = bytes_str(path);
 }
 

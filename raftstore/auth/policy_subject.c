@@ -20,7 +20,7 @@ static const char *compose(struct policy_composed *c, const char *name)
 {
     if (unicode_is_ascii(bytes_str(name)))
         return name;
-    c->owned = xrealloc(c->owned, (c->n_owned + 1) * sizeof *c->owned);
+    ARRAY_RESERVE(c->owned, c->n_owned, c->n_owned_alloc);
     c->owned[c->n_owned] = policy_name_compose(name);
     return c->owned[c->n_owned++];
 }

@@ -42,14 +42,6 @@ void *xmemdup(const void *data, size_t size)
     return p;
 }
 
-void *xgrow(void *items, size_t n, size_t *n_alloc, size_t item_size)
-{
-    if (n < *n_alloc)
-        return items;
-    *n_alloc = n > 0 ? 2 * n : 16;
-    return xrealloc(items, *n_alloc * item_size);
-}
-
 char *xstrdup(const char *s)
 {
     return xmemdup(s, strlen(s) + 1);

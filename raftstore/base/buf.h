@@ -48,8 +48,15 @@ void *xrealloc(void *old, size_t size);
 char *xstrdup(const char *s);
 void *xmemdup(const void *data, size_t size);
 
-/* Return an array of `n` items, reallocated if its capacity *n_alloc has no room for one more. */
-void *xgrow(void *items, size_t n, size_t *n_alloc, size_t item_size);
+/* Make room for one more element in an array that has `n`.  `n_alloc` is its capacity, which may be
+ * left at 0 if the array was allocated otherwise.  Evaluates its arguments more than once. */
+#define ARRAY_RESERVE(array, n, n_alloc)                                                           \
+    do {                                                                                           \
+        if ((n) >= (n_alloc) || (array) == NULL) {                                                 \
+            (n_alloc) = (n) + (n) / 2 + 8;                                                         \
+            (array) = xrealloc((array), (n_alloc) * sizeof *(array));                              \
+        }                                                                                          \
+    } while (0)
 
 /* Return an allocated, formatted string. Aborts when out of memory. */
 char *xasprintf(const char *format, ...) __attribute__((format(printf, 1, 2)));

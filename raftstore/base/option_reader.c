@@ -27,14 +27,14 @@ static struct {
     const struct option_row *rows;
     struct config_file file;
     struct option_item *items; /* File options, then command-line options. */
-    unsigned n_items;
+    unsigned n_items, n_items_alloc;
     unsigned next;      /* Index in `items` of the next option to return. */
     unsigned n_refused; /* Error count when the previous item was returned. */
 } reader;
 
 static void add(struct option_item item)
 {
-    reader.items = xrealloc(reader.items, (reader.n_items + 1) * sizeof *reader.items);
+    ARRAY_RESERVE(reader.items, reader.n_items, reader.n_items_alloc);
     reader.items[reader.n_items++] = item;
 }
 

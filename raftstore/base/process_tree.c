@@ -12,8 +12,7 @@
 
 void id_list_add(struct id_list *l, uint32_t id)
 {
-    if ((l->n & (l->n - 1)) == 0) /* The capacity doubles at each power of two. */
-        l->ids = xrealloc(l->ids, (l->n > 0 ? 2 * l->n : 1) * sizeof id);
+    ARRAY_RESERVE(l->ids, l->n, l->n_alloc);
     l->ids[l->n++] = id;
 }
 

@@ -10,7 +10,7 @@
 /* All zeros is an empty list.  The owner frees `ids`. */
 struct id_list {
     uint32_t *ids;
-    size_t n;
+    size_t n, n_alloc;
 };
 
 void id_list_add(struct id_list *l, uint32_t id);

@@ -74,10 +74,7 @@ struct records {
 
 static void push(struct offsets *o, uint64_t offset)
 {
-    if (o->n == o->n_alloc) {
-        o->n_alloc = o->n_alloc > 0 ? 2 * o->n_alloc : 64;
-        o->list = xrealloc(o->list, o->n_alloc * sizeof o->list[0]);
-    }
+    ARRAY_RESERVE(o->list, o->n, o->n_alloc);
     o->list[o->n++] = offset;
 }
 

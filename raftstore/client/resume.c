@@ -297,10 +297,7 @@ static void take_command(struct client *c, const struct found_command *found)
 
 static void add_found(struct found_commands *f, Resume__Command *m, uint64_t place)
 {
-    if (f->n == f->n_alloc) {
-        f->n_alloc = f->n_alloc > 0 ? 2 * f->n_alloc : 64;
-        f->commands = xrealloc(f->commands, f->n_alloc * sizeof f->commands[0]);
-    }
+    ARRAY_RESERVE(f->commands, f->n, f->n_alloc);
     f->commands[f->n++] = (struct found_command){m, place};
 }
 

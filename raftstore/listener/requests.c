@@ -15,7 +15,7 @@ static struct request *slot_at(const struct requests *rs, uint32_t slot)
 
 static void grow(struct requests *rs)
 {
-    rs->blocks = xrealloc(rs->blocks, (rs->n_blocks + 1) * sizeof *rs->blocks);
+    ARRAY_RESERVE(rs->blocks, rs->n_blocks, rs->n_blocks_alloc);
     struct request *block = xcalloc(BLOCK, sizeof *block);
     uint32_t first = rs->n_blocks * BLOCK;
     rs->blocks[rs->n_blocks++] = block;

@@ -42,7 +42,7 @@ LIST_HEAD(request_list, request);
 
 struct requests {
     struct request **blocks; /* Owned blocks of 256 slots, which never move. */
-    uint32_t n_blocks;
+    uint32_t n_blocks, n_blocks_alloc;
     uint32_t first_free; /* Number of the first free slot + 1; 0 = none. */
     uint32_t n_used;
 };

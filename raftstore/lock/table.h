@@ -667,13 +667,4 @@ static inline bool command_is_one_of_pool(const struct lock_command *c)
     return command_is_pool(c) && c->count == 0;
 }
 
-/* Make room for one more element of an array that a table owns. */
-#define ARRAY_RESERVE(array, n, alloc)                                                             \
-    do {                                                                                           \
-        if ((n) == (alloc)) {                                                                      \
-            (alloc) = (alloc) == 0 ? 16 : (alloc) + (alloc) / 2;                                   \
-            (array) = xrealloc((array), (alloc) * sizeof *(array));                                \
-        }                                                                                          \
-    } while (0)
-
 #endif

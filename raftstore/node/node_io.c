@@ -46,10 +46,7 @@ void node_io_deinit(struct node *n)
 
 static void defer(struct node *n, struct node_deferred d)
 {
-    if (n->n_deferred == n->deferred_alloc) {
-        n->deferred_alloc = n->deferred_alloc == 0 ? 8 : 2 * n->deferred_alloc;
-        n->deferred = xrealloc(n->deferred, n->deferred_alloc * sizeof *n->deferred);
-    }
+    ARRAY_RESERVE(n->deferred, n->n_deferred, n->deferred_alloc);
     n->deferred[n->n_deferred++] = d;
     node_wake(n);
 }

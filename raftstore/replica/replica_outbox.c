@@ -13,10 +13,7 @@ void outbox_send(struct replica *r, uint64_t to, const Hf__PeerFrame *frame)
     }
     if (r->outbox.n == REPLICA_OUTBOX_MAX)
         return; /* Raft tolerates loss; requests are retried. */
-    if (r->outbox.n == r->outbox.n_alloc) {
-        r->outbox.n_alloc = r->outbox.n_alloc == 0 ? 16 : r->outbox.n_alloc * 2;
-        r->outbox.frames = xrealloc(r->outbox.frames, r->outbox.n_alloc * sizeof *r->outbox.frames);
-    }
+    ARRAY_RESERVE(r->outbox.frames, r->outbox.n, r->outbox.n_alloc);
     struct outbox_frame *f = &r->outbox.frames[r->outbox.n++];
     *f = (struct outbox_frame){.ticket = r->writes.ticket_vote, .to = to};
     pack_add(&f->packed, &frame->base);

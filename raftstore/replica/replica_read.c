@@ -16,10 +16,7 @@
 
 static void reads_add(struct read_list *l, const struct read *read)
 {
-    if (l->n == l->n_alloc) {
-        l->n_alloc = l->n_alloc == 0 ? 64 : l->n_alloc * 2;
-        l->list = xrealloc(l->list, l->n_alloc * sizeof *l->list);
-    }
+    ARRAY_RESERVE(l->list, l->n, l->n_alloc);
     if (l->n == 0 || read->deadline_ns < l->deadline_ns)
         l->deadline_ns = read->deadline_ns;
     l->list[l->n++] = *read;

@@ -13,10 +13,7 @@ void write_persist(struct replica *r,
                    uint64_t report_index,
                    struct log_chunk *chunk)
 {
-    if (r->writes.n == r->writes.n_alloc) {
-        r->writes.n_alloc = r->writes.n_alloc == 0 ? 16 : r->writes.n_alloc * 2;
-        r->writes.list = xrealloc(r->writes.list, r->writes.n_alloc * sizeof *r->writes.list);
-    }
+    ARRAY_RESERVE(r->writes.list, r->writes.n, r->writes.n_alloc);
     w->ticket = ++r->writes.ticket;
     if (w->set_vote)
         r->writes.ticket_vote = w->ticket;

@@ -279,7 +279,7 @@ void store_set_peer_incarnation(struct store *s, uint64_t node_id, uint64_t inca
     while (i < s->n_peers && s->peers[i].node_id != node_id)
         i++;
     if (i == s->n_peers) {
-        s->peers = xrealloc(s->peers, (s->n_peers + 1) * sizeof *s->peers);
+        ARRAY_RESERVE(s->peers, s->n_peers, s->n_peers_alloc);
         s->n_peers++;
     }
     s->peers[i] = (struct meta_peer){node_id, incarnation};

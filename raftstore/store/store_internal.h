@@ -99,7 +99,7 @@ struct store {
     struct replica_snapshot_info image; /* The current snapshot; conf.data is owned. */
     char *snapshot_path;                /* NULL = none; owned. */
     struct meta_peer *peers;            /* Owned. */
-    unsigned n_peers;
+    unsigned n_peers, n_peers_alloc;
     uint64_t ticket_reported;
     bool posted;  /* Items were queued since the last store_flush(). */
     bool by_loop; /* The event loop is committing a write itself and needs no wake-up. */

@@ -31,10 +31,7 @@ static void pop_from(struct load *l, uint64_t from)
 static void push(void *arg, const struct replica_entry *e)
 {
     struct load *l = arg;
-    if (l->n == l->n_alloc) {
-        l->n_alloc = l->n_alloc > 0 ? 2 * l->n_alloc : 64;
-        l->s->entries = xrealloc(l->s->entries, l->n_alloc * sizeof *l->s->entries);
-    }
+    ARRAY_RESERVE(l->s->entries, l->n, l->n_alloc);
     l->s->entries[l->n] = *e;
     l->s->entries[l->n++].data.data = e->data.size > 0 ? xmemdup(e->data.data, e->data.size) : NULL;
 }

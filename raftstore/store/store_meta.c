@@ -26,7 +26,7 @@ void meta_deinit(struct meta *m)
 
 void meta_add_file(struct meta *m, struct meta_file f)
 {
-    m->files = xrealloc(m->files, (m->n_files + 1) * sizeof *m->files);
+    ARRAY_RESERVE(m->files, m->n_files, m->n_files_alloc);
     m->files[m->n_files++] = f;
 }
 
@@ -60,7 +60,7 @@ void meta_set_peer(struct meta *m, uint64_t node_id, uint64_t incarnation)
             return;
         }
     }
-    m->peers = xrealloc(m->peers, (m->n_peers + 1) * sizeof *m->peers);
+    ARRAY_RESERVE(m->peers, m->n_peers, m->n_peers_alloc);
     m->peers[m->n_peers++] = (struct meta_peer){node_id, incarnation};
 }
 

@@ -42,9 +42,9 @@ struct meta {
     uint64_t next_seq;
     struct replica_snapshot_info image; /* Current snapshot; index 0 = none. conf.data is owned. */
     struct meta_file *files;            /* Owned. */
-    unsigned n_files;
+    unsigned n_files, n_files_alloc;
     struct meta_peer *peers; /* Owned. */
-    unsigned n_peers;
+    unsigned n_peers, n_peers_alloc;
 };
 
 void meta_deinit(struct meta *m);

@@ -29,7 +29,7 @@ void pairs_set(struct pairs *p, const char *key, const char *value)
         found->value = copy;
         return;
     }
-    p->list = xrealloc(p->list, (p->n + 1) * sizeof *p->list);
+    ARRAY_RESERVE(p->list, p->n, p->n_alloc);
     p->list[p->n++] = (struct text_pair){xstrdup(key), copy};
 }
 

@@ -10,7 +10,7 @@ struct text_pair {
 
 struct pairs {
     struct text_pair *list; /* Owned; in order of first insertion. */
-    unsigned n;
+    unsigned n, n_alloc;
 };
 
 /* Add the pairs in `text`, overwriting the values of existing keys.

@@ -347,7 +347,7 @@ json_t *text_json(struct bytes value);
 struct table {
     unsigned n_columns;
     char **cells; /* Owned, in row-major order; the first row is the heading. */
-    size_t n_cells;
+    size_t n_cells, n_cells_alloc;
 };
 void table_init(struct table *t, unsigned n_columns, const char *const *heading);
 void table_add(struct table *t, struct bytes cell);

@@ -193,7 +193,7 @@ void table_add(struct table *t, struct bytes cell)
     struct buf text = BUF_INIT;
     text_add(&text, cell.size > 0 ? cell : bytes_str("-"));
     buf_add(&text, "", 1);
-    t->cells = xrealloc(t->cells, (t->n_cells + 1) * sizeof *t->cells);
+    ARRAY_RESERVE(t->cells, t->n_cells, t->n_cells_alloc);
     t->cells[t->n_cells++] = (char *)text.data;
 }
 

@@ -108,7 +108,7 @@ static bool pids_have(const struct pids *pids, pid_t pid)
 
 static void pids_add(struct pids *pids, pid_t pid)
 {
-    pids->list = xrealloc(pids->list, (pids->n + 1) * sizeof *pids->list);
+    ARRAY_RESERVE(pids->list, pids->n, pids->n_alloc);
     pids->list[pids->n++] = pid;
 }
 
@@ -142,7 +142,7 @@ static void add_children(const struct descendants *d,
         if (pids_have(&d->inherited, pid) || (seen != NULL && id_list_has(seen, children.ids[i])) ||
             (selection == SELECT_UNSIGNALED && pids_have(&d->signaled, pid)))
             continue;
-        out->list = xgrow(out->list, out->n, &out->n_alloc, sizeof *out->list);
+        ARRAY_RESERVE(out->list, out->n, out->n_alloc);
         int r = read_process(pid, &out->list[out->n]);
         out->incomplete |= r < 0 && !process_is_absent(-r);
         out->n += r == 0;

@@ -104,7 +104,7 @@ char *pgoptions_new(const char *before, const struct place *places, const struct
 
 struct pids {
     pid_t *list; /* Owned. */
-    size_t n;
+    size_t n, n_alloc;
 };
 
 /* Tracks the command's descendants: every process below the guard.  Without a guard, they are the

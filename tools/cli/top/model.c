@@ -103,10 +103,7 @@ static struct top_lock *lock_at(struct top_model *b, struct bytes path)
     l->size = path.size;
     memcpy(l->path, path.data, path.size);
     HASH_ADD_KEYPTR(hh, b->locks, l->path, l->size, l);
-    if (b->n_by_name + b->n_fresh == b->n_alloc) {
-        b->n_alloc = b->n_alloc * 2 + 64;
-        b->by_name = xrealloc(b->by_name, b->n_alloc * sizeof(struct top_lock *));
-    }
+    ARRAY_RESERVE(b->by_name, b->n_by_name + b->n_fresh, b->n_alloc);
     b->by_name[b->n_by_name + b->n_fresh++] = l;
     return l;
 }

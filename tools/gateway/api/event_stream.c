@@ -62,7 +62,7 @@ struct stream {
         uint64_t index;
         struct buf text;
     } *held_back; /* Events to send once the query for the lock's state completes. */
-    size_t n_held_back;
+    size_t n_held_back, n_held_back_alloc;
 };
 TAILQ_HEAD(stream_list, stream);
 
@@ -480,7 +480,7 @@ static void hold_back(struct stream *s, uint64_t index, struct bytes text)
         drop_held_back(s);
         s->again = true;
     }
-    s->held_back = xrealloc(s->held_back, (s->n_held_back + 1) * sizeof *s->held_back);
+    ARRAY_RESERVE(s->held_back, s->n_held_back, s->n_held_back_alloc);
     struct held_back *h = &s->held_back[s->n_held_back++];
     *h = (struct held_back){.index = index};
     buf_add(&h->text, text.data, text.size);

@@ -69,10 +69,7 @@ static struct cert_entry *add(struct cert_inventory *v, const char *pem, const c
     struct cert_entry *e = find(v, id);
     bool found = e != NULL;
     if (!found) {
-        if (v->entries == NULL || v->n == v->n_allocated) {
-            v->n_allocated = 2 * v->n + 16;
-            v->entries = xrealloc(v->entries, v->n_allocated * sizeof *v->entries);
-        }
+        ARRAY_RESERVE(v->entries, v->n, v->n_allocated);
         e = &v->entries[v->n];
         *e = (struct cert_entry){.name = xstrdup(name), .crt = crt};
         index_entry(v, v->n++);
