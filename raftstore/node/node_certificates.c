@@ -26,6 +26,7 @@
 #include "raftstore/node/node_internal.h"
 #include "raftstore/node/node_trust.h"
 
+#include "raftstore/base/json_set.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/text_file.h"
 #include "raftstore/tls/ca.h"
@@ -152,10 +153,9 @@ static void record(const struct certificate_call *c)
         json_object_get(n->certificates, id) == NULL)
         (void)json_object_del(n->certificates,
                               json_object_iter_key(json_object_iter(n->certificates)));
-    (void)json_object_set_new(n->certificates, id,
-                              json_pack("{s:s, s:I, s:I}", "certificate", c->request->certificate,
-                                        "generation", c->generation, "seen_s",
-                                        (json_int_t)wall_s()));
+    json_set(n->certificates, id,
+             json_pack("{s:s, s:I, s:I}", "certificate", c->request->certificate, "generation",
+                       c->generation, "seen_s", (json_int_t)wall_s()));
 }
 
 void node_certificates_note(struct node *n, const struct stream *s)
@@ -225,7 +225,7 @@ static const char *renew(const struct certificate_call *c)
                     : certificate_renew_same_serial(old, trust, key, wall_s());
     if (pem == NULL)
         return "the node cannot sign: its " CERTIFICATE_AUTHORITY_FILE " is corrupt";
-    (void)json_object_set_new(c->response, "certificate", json_string(pem));
+    json_set_string(c->response, "certificate", pem);
     free(pem);
     return NULL;
 }
@@ -246,9 +246,8 @@ static const char *list(const struct certificate_call *c)
         return "listing certificates requires the admin right";
     if (c->from[0] == '\0' && c->node->trust.is_loaded) {
         uint64_t watched_ms = uv_now(c->node->config.loop) - c->node->trust.loaded_ms;
-        (void)json_object_set_new(c->response, "now_s", json_integer(wall_s()));
-        (void)json_object_set_new(c->response, "watched_s",
-                                  json_integer((json_int_t)(watched_ms / 1000)));
+        json_set_number(c->response, "now_s", wall_s());
+        json_set_number(c->response, "watched_s", (watched_ms / 1000));
         note_connected(c->node);
     }
     json_t *all = c->node->certificates, *page = json_object();
@@ -261,9 +260,9 @@ static const char *list(const struct certificate_call *c)
         bytes += json_string_length(json_object_get(json_object_iter_value(at), "certificate"));
         (void)json_object_set(page, json_object_iter_key(at), json_object_iter_value(at));
     }
-    (void)json_object_set_new(c->response, "certificates", page);
+    json_set(c->response, "certificates", page);
     if (at != NULL)
-        (void)json_object_set_new(c->response, "next", json_string(json_object_iter_key(at)));
+        json_set_string(c->response, "next", json_object_iter_key(at));
     if (c->node->trust.unrecorded != NULL && c->from[0] == '\0')
         (void)json_object_set(c->response, "unrecorded", c->node->trust.unrecorded);
     return NULL;

@@ -9,6 +9,7 @@
  *   leave                                      revokes the key of the calling mount or gateway */
 #include "raftstore/node/node_trust.h"
 
+#include "raftstore/base/json_set.h"
 #include "raftstore/base/log.h"
 #include "raftstore/tls/expiry.h"
 
@@ -164,8 +165,8 @@ static json_t *record_json(const struct node *n, const struct registry_record *r
 {
     char *pem = certificate_of(r);
     json_t *o = node_record_json(r);
-    (void)json_object_set_new(o, "crl", json_boolean(certificate_is_revoked(pem, n->hub.tls)));
-    (void)json_object_set_new(o, "left", json_boolean(strstr(pem, LEFT_MARK) != NULL));
+    json_set_bool(o, "crl", certificate_is_revoked(pem, n->hub.tls));
+    json_set_bool(o, "left", strstr(pem, LEFT_MARK) != NULL);
     free(pem);
     return o;
 }

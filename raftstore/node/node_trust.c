@@ -10,6 +10,8 @@
  * Only the end of a rotation therefore excludes a host that has the CA key. */
 #include "raftstore/node/node_trust.h"
 
+#include "raftstore/base/json_set.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -134,10 +136,9 @@ static void note_unrecorded(struct node *n, const struct stream *s)
         (void)json_object_del(seen, json_object_iter_key(json_object_iter(seen)));
     char *pem = stream_certificate(s);
     if (pem != NULL && strlen(pem) <= UNRECORDED_BYTES_MAX)
-        (void)json_object_set_new(
-            seen, id,
-            json_pack("{s:s, s:I}", "certificate", pem, "seen_s",
-                      (json_int_t)(clock_wall_ns(clock_system()) / NS_PER_S)));
+        json_set(seen, id,
+                 json_pack("{s:s, s:I}", "certificate", pem, "seen_s",
+                           (json_int_t)(clock_wall_ns(clock_system()) / NS_PER_S)));
     free(pem);
 }
 

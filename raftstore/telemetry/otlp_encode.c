@@ -4,6 +4,7 @@
 #include "raftstore/telemetry/otlp_encode.h"
 
 #include "raftstore/base/buf.h"
+#include "raftstore/base/json_set.h"
 #include "raftstore/base/utf8.h"
 #include "raftstore/base/version.h"
 
@@ -57,7 +58,7 @@ static json_t *event_json(const struct span_event *e)
     if (e->key != NULL) {
         json_t *attributes = json_array();
         add_attribute(attributes, e->key, NULL, e->number);
-        (void)json_object_set_new(o, "attributes", attributes);
+        json_set(o, "attributes", attributes);
     }
     return o;
 }
@@ -66,9 +67,9 @@ static json_t *status_json(const struct span *s)
 {
     json_t *o = json_object();
     if (s->status != SPAN_UNSET)
-        (void)json_object_set_new(o, "code", json_integer(s->status));
+        json_set_number(o, "code", s->status);
     if (s->status == SPAN_ERROR && s->status_text[0] != '\0')
-        (void)json_object_set_new(o, "message", text_json(s->status_text));
+        json_set(o, "message", text_json(s->status_text));
     return o;
 }
 
@@ -81,28 +82,25 @@ static json_t *span_json(const struct span *s)
 {
     char hex[TRACE_ID_HEX + 1];
     json_t *o = json_object(), *attributes = json_array(), *events = json_array();
-    (void)json_object_set_new(o, "traceId",
-                              json_string(trace_hex(s->context.trace_id, TRACE_ID_BYTES, hex)));
-    (void)json_object_set_new(o, "spanId",
-                              json_string(trace_hex(s->context.span_id, TRACE_SPAN_ID_BYTES, hex)));
+    json_set_string(o, "traceId", trace_hex(s->context.trace_id, TRACE_ID_BYTES, hex));
+    json_set_string(o, "spanId", trace_hex(s->context.span_id, TRACE_SPAN_ID_BYTES, hex));
     if (s->has_parent)
-        (void)json_object_set_new(o, "parentSpanId",
-                                  json_string(trace_hex(s->parent_id, TRACE_SPAN_ID_BYTES, hex)));
+        json_set_string(o, "parentSpanId", trace_hex(s->parent_id, TRACE_SPAN_ID_BYTES, hex));
     if (s->context.state[0] != '\0')
-        (void)json_object_set_new(o, "traceState", json_string(s->context.state));
-    (void)json_object_set_new(o, "flags", json_integer(otlp_span_flags(s)));
-    (void)json_object_set_new(o, "name", json_string(s->name));
-    (void)json_object_set_new(o, "kind", json_integer(s->kind));
-    (void)json_object_set_new(o, "startTimeUnixNano", u64_json(s->begin_wall_ns));
-    (void)json_object_set_new(o, "endTimeUnixNano", u64_json(s->end_wall_ns));
+        json_set_string(o, "traceState", s->context.state);
+    json_set_number(o, "flags", otlp_span_flags(s));
+    json_set_string(o, "name", s->name);
+    json_set_number(o, "kind", s->kind);
+    json_set(o, "startTimeUnixNano", u64_json(s->begin_wall_ns));
+    json_set(o, "endTimeUnixNano", u64_json(s->end_wall_ns));
     for (unsigned i = 0; i < s->n_attributes; i++)
         add_attribute(attributes, s->attributes[i].key, s->attributes[i].text,
                       s->attributes[i].number);
-    (void)json_object_set_new(o, "attributes", attributes);
+    json_set(o, "attributes", attributes);
     for (unsigned i = 0; i < s->n_events; i++)
         (void)json_array_append_new(events, event_json(&s->events[i]));
-    (void)json_object_set_new(o, "events", events);
-    (void)json_object_set_new(o, "status", status_json(s));
+    json_set(o, "events", events);
+    json_set(o, "status", status_json(s));
     return o;
 }
 

@@ -4,6 +4,7 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/duration.h"
+#include "raftstore/base/json_set.h"
 #include "raftstore/base/log_out.h"
 #include "raftstore/base/utf8.h"
 
@@ -150,7 +151,7 @@ json_t *text_json(struct bytes value)
 
 void json_add_line(json_t *value, struct buf *out)
 {
-    (void)json_object_set_new(value, "format", json_integer(JSON_FORMAT));
+    json_set_number(value, "format", JSON_FORMAT);
     char *text = json_dumps(value, JSON_COMPACT);
     json_decref(value);
     if (text != NULL) /* NULL means out of memory. */
@@ -161,7 +162,7 @@ void json_add_line(json_t *value, struct buf *out)
 int print_json(json_t *value)
 {
     if (json_is_object(value))
-        (void)json_object_set_new(value, "format", json_integer(JSON_FORMAT));
+        json_set_number(value, "format", JSON_FORMAT);
     char *text = json_dumps(value, JSON_INDENT(2));
     result_printed = true;
     json_decref(value);

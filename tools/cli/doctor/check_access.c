@@ -7,6 +7,7 @@
 #include "tools/cli/setup/cert/cert_origin.h"
 #include "tools/cli/setup/cert/identities.h"
 
+#include "raftstore/base/json_set.h"
 #include "raftstore/tls/ca.h"
 
 #include <inttypes.h>
@@ -205,7 +206,7 @@ static void check_managed(struct doctor *d)
         if (standing != STANDING_OTHER_CA) /* One join token renews all certificates. */
             standing = check_standing(d, dirs[i], known);
         if (standing != STANDING_ACCEPTED)
-            (void)json_object_set_new(d->certificates, dirs[i], json_false());
+            json_set_bool(d->certificates, dirs[i], false);
         free(known);
     }
 }
@@ -242,7 +243,7 @@ static bool check_renewal(struct doctor *d, const struct nodes_report *s, const 
     cert_client_init(&client, &cli, dir, unreachable);
     (void)json_object_clear(client.nodes);
     for (unsigned i = 0; i < s->n; i++)
-        (void)json_object_set_new(client.nodes, s->nodes[i].address, json_true());
+        json_set_bool(client.nodes, s->nodes[i].address, true);
     json_t *responses = cert_request(&client, NULL, "check", own);
     const json_t *response = json_object_get(responses, cert_newest(responses));
     json_int_t generation = cert_integer(response, "generation");

@@ -5,6 +5,7 @@
 #include "tools/cli/doctor/doctor.h"
 
 #include "raftstore/auth/policy.h"
+#include "raftstore/base/json_set.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -252,7 +253,7 @@ bool doctor_certificate(struct doctor *d, const char *dir, const char *name)
     const json_t *known = json_object_get(d->certificates, dir);
     bool good =
         name == NULL && known != NULL ? json_is_true(known) : check_certificate(d, dir, name);
-    (void)json_object_set_new(d->certificates, dir, json_boolean(good));
+    json_set_bool(d->certificates, dir, good);
     return good;
 }
 

@@ -1,6 +1,8 @@
 /* `holdfast help`: prints the command table as text or, with --json, as JSON. */
 #include "tools/cli/help/commands.h"
 
+#include "raftstore/base/json_set.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -154,7 +156,7 @@ static json_t *options_json(const struct option_row *rows, uint64_t refused)
         json_t *o = json_pack("{s:s, s:s?, s:s}", "option", name, "argument", row->argument, "help",
                               row->help);
         if (row->name[1] == '\0') /* A one-letter option also has a short form. */
-            (void)json_object_set_new(o, "short", json_string(name + 1));
+            json_set_string(o, "short", name + 1);
         (void)json_array_append_new(list, o);
     }
     return list;

@@ -7,6 +7,7 @@
 #include "tools/cli/term/async_stdout.h"
 
 #include "raftstore/base/fields.h"
+#include "raftstore/base/json_set.h"
 #include "raftstore/wire/event_line.h"
 
 #include <errno.h>
@@ -36,7 +37,7 @@ add_own(const struct cli *cli, const char *event, const char *key, uint64_t valu
         json_t *o = json_pack("{s:s, s:s, s:s}", "time", text_of_wall(wall_ms, time), "event",
                               event, "from", "client");
         if (key != NULL)
-            (void)json_object_set_new(o, key, json_integer((json_int_t)value));
+            json_set_number(o, key, value);
         json_add_line(o, out);
         return;
     }

@@ -1,17 +1,14 @@
 /* Formats small files for `holdfast show` and `holdfast ls`. */
 #include "tools/cli/locks/locks.h"
 
+#include "raftstore/base/json_set.h"
+
 #include <stdio.h>
 #include <string.h>
 
 bool node_is_file(const Hf__Node *node)
 {
     return node->file != NULL && node->holds_total == 0 && node->waiters_total == 0;
-}
-
-static void set_number(json_t *o, const char *key, uint64_t value)
-{
-    (void)json_object_set_new(o, key, json_integer((json_int_t)value));
 }
 
 static json_t *time_json(uint64_t wall_ms)
@@ -23,15 +20,15 @@ static json_t *time_json(uint64_t wall_ms)
 json_t *file_json(const Hf__File *f, bool with_text)
 {
     json_t *o = json_object();
-    set_number(o, "size", f->size);
-    set_number(o, "perm", f->perm);
-    set_number(o, "uid", f->uid);
-    set_number(o, "gid", f->gid);
-    set_number(o, "links", f->n_links);
-    (void)json_object_set_new(o, "written", time_json(f->mtime_ns / NS_PER_MS));
-    (void)json_object_set_new(o, "changed", time_json(f->changed_wall_ms));
+    json_set_number(o, "size", f->size);
+    json_set_number(o, "perm", f->perm);
+    json_set_number(o, "uid", f->uid);
+    json_set_number(o, "gid", f->gid);
+    json_set_number(o, "links", f->n_links);
+    json_set(o, "written", time_json(f->mtime_ns / NS_PER_MS));
+    json_set(o, "changed", time_json(f->changed_wall_ms));
     if (with_text)
-        (void)json_object_set_new(o, "text", text_json(pack_bytes(f->text)));
+        json_set(o, "text", text_json(pack_bytes(f->text)));
     return o;
 }
 

@@ -1,6 +1,7 @@
 /* `holdfast history`: lists past and present holds, or ranks names by time waited. */
 #include "tools/cli/locks/locks.h"
 
+#include "raftstore/base/json_set.h"
 #include "raftstore/base/wall_time.h"
 #include "tools/cli/core/wait.h"
 
@@ -175,8 +176,8 @@ static int print_listing(struct history_listing *l)
     static const struct table_fit totals_fits[5] = {{.min_width = 20, .cut = TEXT_CUT_BEGINNING}};
     char since[32];
     if (l->cli->json) {
-        (void)json_object_set_new(l->result, "complete_since", instant_json(l->complete_since_ns));
-        (void)json_object_set_new(l->result, "more", json_boolean(l->more));
+        json_set(l->result, "complete_since", instant_json(l->complete_since_ns));
+        json_set_bool(l->result, "more", l->more);
         return print_json(json_incref(l->result));
     }
     table_print_fitted(&l->table, l->query.summary ? totals_fits : record_fits);

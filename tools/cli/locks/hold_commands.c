@@ -2,6 +2,7 @@
  *
  * With --any, the first three take the same pool and count.  `acquire` sends one request.  `renew`
  * and `release` try each lock of the pool, so a script need not remember which it was granted. */
+#include "raftstore/base/json_set.h"
 #include "raftstore/client/session_retry.h"
 #include "tools/cli/core/wait.h"
 #include "tools/cli/locks/locks.h"
@@ -154,15 +155,15 @@ static int print_leases_json(const struct targets *t,
                              const struct cli_lock_options *opt)
 {
     json_t *o = member_json(t, &r->grant, 0);
-    (void)json_object_set_new(o, "ttl_ms", json_integer((json_int_t)r->ttl_ms));
-    (void)json_object_set_new(o, "remaining_ms", json_integer((json_int_t)remaining_ms(r)));
+    json_set_number(o, "ttl_ms", r->ttl_ms);
+    json_set_number(o, "remaining_ms", remaining_ms(r));
     if (opt->owner != NULL)
-        (void)json_object_set_new(o, "owner", text_json(bytes_str(opt->owner)));
+        json_set(o, "owner", text_json(bytes_str(opt->owner)));
     if (opt->any) {
         json_t *locks = json_array();
         for (unsigned i = 0; i < r->grant.n; i++)
             (void)json_array_append_new(locks, member_json(t, &r->grant, i));
-        (void)json_object_set_new(o, "locks", locks);
+        json_set(o, "locks", locks);
     }
     return print_json(o);
 }
@@ -201,7 +202,7 @@ print_done(const char *key, const struct targets *t, const struct cli_grant *don
         json_t *paths = json_array();
         for (unsigned i = 0; i < done->n; i++)
             (void)json_array_append_new(paths, text_json(bytes_str(t->paths[done->index[i]])));
-        (void)json_object_set_new(o, "paths", paths);
+        json_set(o, "paths", paths);
     }
     return print_json(o);
 }

@@ -1,6 +1,7 @@
 /* JSON output of locks, events and the history; see holdfast-json(5). */
 #include "tools/cli/locks/locks.h"
 
+#include "raftstore/base/json_set.h"
 #include "raftstore/wire/event_line.h"
 
 #include <stdio.h>
@@ -11,73 +12,68 @@ static json_t *wall_json(uint64_t wall_ms)
     return wall_ms != 0 ? json_string(text_of_wall(wall_ms, text)) : json_null();
 }
 
-static void set_number(json_t *o, const char *key, uint64_t value)
-{
-    (void)json_object_set_new(o, key, json_integer((json_int_t)value));
-}
-
 /* Store a number as a string, because JavaScript and others round integers above 2^53. */
 static void set_digits(json_t *o, const char *key, uint64_t value)
 {
     char digits[24];
     (void)snprintf(digits, sizeof digits, "%llu", (unsigned long long)value);
-    (void)json_object_set_new(o, key, json_string(digits));
+    json_set_string(o, key, digits);
 }
 
 static void set_session(json_t *o, uint64_t id)
 {
-    set_number(o, "session", id);
+    json_set_number(o, "session", id);
     set_digits(o, "session_id", id);
 }
 
 static void set_range(json_t *o, uint64_t start, uint64_t end_inverted)
 {
     uint64_t end = UINT64_MAX - end_inverted;
-    set_number(o, "start", start);
+    json_set_number(o, "start", start);
     set_digits(o, "first_byte", start);
     if (end_inverted == 0) {
-        (void)json_object_set_new(o, "end", json_null());
-        (void)json_object_set_new(o, "last_byte", json_null());
+        json_set(o, "end", json_null());
+        json_set(o, "last_byte", json_null());
         return;
     }
-    set_number(o, "end", end);
+    json_set_number(o, "end", end);
     set_digits(o, "last_byte", end);
 }
 
 static void set_text(json_t *o, const char *key, ProtobufCBinaryData value)
 {
-    (void)json_object_set_new(o, key, text_json(pack_bytes(value)));
+    json_set(o, key, text_json(pack_bytes(value)));
 }
 
 static void set_via(json_t *o, struct wire_origin origin)
 {
     if (origin.is_gateway)
-        (void)json_object_set_new(o, "via", text_json(origin.host));
+        json_set(o, "via", text_json(origin.host));
 }
 
 static json_t *hold_json(const Hf__Hold *h)
 {
     json_t *o = json_object();
-    set_number(o, "token", WIRE_SHOWN_TOKEN(h));
+    json_set_number(o, "token", WIRE_SHOWN_TOKEN(h));
     set_text(o, "owner", h->owner);
-    (void)json_object_set_new(o, "mode", json_string(lock_hold_mode_name(h->mode, h->limit)));
+    json_set_string(o, "mode", lock_hold_mode_name(h->mode, h->limit));
     if (h->limit != 0)
-        set_number(o, "limit", h->limit);
-    (void)json_object_set_new(o, "kind", json_string(lock_kind_name(h->kind)));
+        json_set_number(o, "limit", h->limit);
+    json_set_string(o, "kind", lock_kind_name(h->kind));
     set_text(o, "host", h->host);
-    (void)json_object_set_new(o, "origin_host", text_json(wire_hold_origin(h).host));
+    json_set(o, "origin_host", text_json(wire_hold_origin(h).host));
     set_via(o, wire_hold_origin(h));
     set_text(o, "user", h->user);
     set_text(o, "program", h->program);
-    set_number(o, "pid", h->pid);
-    set_number(o, "uid", h->uid);
+    json_set_number(o, "pid", h->pid);
+    json_set_number(o, "uid", h->uid);
     set_session(o, h->session_id);
-    (void)json_object_set_new(o, "session_bound", json_boolean(h->session_bound));
-    (void)json_object_set_new(o, "lapsed", json_boolean(h->lapsed));
-    set_number(o, "ttl_ms", h->ttl_ms);
-    set_number(o, "remaining_ms", h->remaining_ms);
-    (void)json_object_set_new(o, "since", wall_json(h->since_wall_ms));
-    (void)json_object_set_new(o, "expires", wall_json(h->expires_wall_ms));
+    json_set_bool(o, "session_bound", h->session_bound);
+    json_set_bool(o, "lapsed", h->lapsed);
+    json_set_number(o, "ttl_ms", h->ttl_ms);
+    json_set_number(o, "remaining_ms", h->remaining_ms);
+    json_set(o, "since", wall_json(h->since_wall_ms));
+    json_set(o, "expires", wall_json(h->expires_wall_ms));
     set_range(o, h->start, h->end_inverted);
     set_text(o, "note", h->note);
     return o;
@@ -89,7 +85,7 @@ static json_t *blocker_json(const Hf__Blocker *b)
     if (b->path.len > 0)
         set_text(o, "path", b->path);
     if (b->hold != NULL)
-        (void)json_object_set_new(o, "hold", hold_json(b->hold));
+        json_set(o, "hold", hold_json(b->hold));
     return o;
 }
 
@@ -97,20 +93,20 @@ static json_t *waiter_json(const Hf__Waiter *w)
 {
     json_t *o = json_object();
     set_text(o, "owner", w->owner);
-    (void)json_object_set_new(o, "mode", json_string(lock_hold_mode_name(w->mode, w->limit)));
+    json_set_string(o, "mode", lock_hold_mode_name(w->mode, w->limit));
     if (w->limit != 0)
-        set_number(o, "limit", w->limit);
-    (void)json_object_set_new(o, "kind", json_string(lock_kind_name(w->kind)));
+        json_set_number(o, "limit", w->limit);
+    json_set_string(o, "kind", lock_kind_name(w->kind));
     set_text(o, "host", w->host);
     set_via(o, wire_waiter_origin(w));
     set_text(o, "user", w->user);
     set_text(o, "program", w->program);
-    set_number(o, "pid", w->pid);
-    set_number(o, "uid", w->uid);
+    json_set_number(o, "pid", w->pid);
+    json_set_number(o, "uid", w->uid);
     set_session(o, w->session_id);
-    (void)json_object_set_new(o, "since", wall_json(w->since_wall_ms));
+    json_set(o, "since", wall_json(w->since_wall_ms));
     if (w->blocker != NULL)
-        (void)json_object_set_new(o, "blocker", blocker_json(w->blocker));
+        json_set(o, "blocker", blocker_json(w->blocker));
     return o;
 }
 
@@ -118,29 +114,29 @@ json_t *lock_json(const Hf__Node *node, bool with_text)
 {
     json_t *o = json_object(), *holds = json_array(), *waiters = json_array();
     set_text(o, "path", node->path);
-    (void)json_object_set_new(o, "type",
-                              json_string(node->type == LOCK_NODE_DIRECTORY ? "directory"
-                                          : node_is_file(node)              ? "file"
-                                                                            : "lock"));
+    json_set_string(o, "type",
+                    node->type == LOCK_NODE_DIRECTORY ? "directory"
+                    : node_is_file(node)              ? "file"
+                                                      : "lock");
     if (node->type == LOCK_NODE_DIRECTORY) {
-        set_number(o, "children", node->n_children);
-        set_number(o, "uid", node->uid);
-        set_number(o, "gid", node->gid);
-        set_number(o, "perm", node->perm);
+        json_set_number(o, "children", node->n_children);
+        json_set_number(o, "uid", node->uid);
+        json_set_number(o, "gid", node->gid);
+        json_set_number(o, "perm", node->perm);
     }
     uint32_t limit = wire_node_limit(node);
     if (limit != 0)
-        set_number(o, "limit", limit);
-    set_number(o, "n_holds", node->holds_total);
-    set_number(o, "n_waiters", node->waiters_total);
+        json_set_number(o, "limit", limit);
+    json_set_number(o, "n_holds", node->holds_total);
+    json_set_number(o, "n_waiters", node->waiters_total);
     for (size_t i = 0; i < node->n_holds; i++)
         (void)json_array_append_new(holds, hold_json(node->holds[i]));
     for (size_t i = 0; i < node->n_waiters; i++)
         (void)json_array_append_new(waiters, waiter_json(node->waiters[i]));
-    (void)json_object_set_new(o, "holds", holds);
-    (void)json_object_set_new(o, "waiters", waiters);
+    json_set(o, "holds", holds);
+    json_set(o, "waiters", waiters);
     if (node->file != NULL)
-        (void)json_object_set_new(o, "file", file_json(node->file, with_text));
+        json_set(o, "file", file_json(node->file, with_text));
     return o;
 }
 
@@ -148,23 +144,23 @@ static void set_event_hold(json_t *o, const Hf__Event *e)
 {
     set_text(o, "owner", e->owner);
     if (e->token != 0)
-        set_number(o, "token", WIRE_SHOWN_TOKEN(e));
-    (void)json_object_set_new(o, "mode", json_string(lock_hold_mode_name(e->mode, e->limit)));
-    (void)json_object_set_new(o, "kind", json_string(lock_kind_name(e->kind)));
+        json_set_number(o, "token", WIRE_SHOWN_TOKEN(e));
+    json_set_string(o, "mode", lock_hold_mode_name(e->mode, e->limit));
+    json_set_string(o, "kind", lock_kind_name(e->kind));
     if (e->limit != 0)
-        set_number(o, "limit", e->limit);
+        json_set_number(o, "limit", e->limit);
     set_range(o, e->start, e->end_inverted);
-    set_number(o, "ttl_ms", e->ttl_ms);
-    (void)json_object_set_new(o, "waited", json_boolean(e->waited));
-    set_number(o, "pid", e->pid);
-    set_number(o, "uid", e->uid);
+    json_set_number(o, "ttl_ms", e->ttl_ms);
+    json_set_bool(o, "waited", e->waited);
+    json_set_number(o, "pid", e->pid);
+    json_set_number(o, "uid", e->uid);
 }
 
 json_t *event_json(const Hf__Event *e)
 {
     json_t *o = json_object();
-    (void)json_object_set_new(o, "time", wall_json(e->wall_ms));
-    (void)json_object_set_new(o, "event", json_string(event_word(e)));
+    json_set(o, "time", wall_json(e->wall_ms));
+    json_set_string(o, "event", event_word(e));
     if (e->path.len > 0)
         set_text(o, "path", e->path);
     if (e->path2.len > 0)
@@ -172,10 +168,10 @@ json_t *event_json(const Hf__Event *e)
     if (event_has_hold(e))
         set_event_hold(o, e);
     if (e->code != LOCK_OK)
-        (void)json_object_set_new(o, "code", json_string(lock_code_name(e->code)));
+        json_set_string(o, "code", lock_code_name(e->code));
     set_session(o, e->session_id);
-    set_number(o, "index", e->index);
-    (void)json_object_set_new(o, "from", json_string("cluster"));
+    json_set_number(o, "index", e->index);
+    json_set_string(o, "from", "cluster");
     return o;
 }
 
@@ -191,33 +187,33 @@ json_t *record_json(const Hf__HoldRecord *r)
 {
     json_t *o = json_object();
     set_text(o, "path", r->path);
-    set_number(o, "token", r->token);
+    json_set_number(o, "token", r->token);
     set_text(o, "owner", r->owner);
-    (void)json_object_set_new(o, "mode", json_string(lock_hold_mode_name(r->mode, r->limit)));
-    (void)json_object_set_new(o, "kind", json_string(lock_kind_name(r->kind)));
+    json_set_string(o, "mode", lock_hold_mode_name(r->mode, r->limit));
+    json_set_string(o, "kind", lock_kind_name(r->kind));
     set_text(o, "host", r->host);
     set_via(o, wire_record_origin(r));
     set_text(o, "user", r->user);
     set_text(o, "program", r->program);
-    set_number(o, "pid", r->pid);
-    set_number(o, "uid", r->uid);
+    json_set_number(o, "pid", r->pid);
+    json_set_number(o, "uid", r->uid);
     set_text(o, "note", r->note);
-    (void)json_object_set_new(o, "start", instant_json(r->start_ns));
-    set_number(o, "duration_ms", (r->end_ns - r->start_ns) / NS_PER_MS);
-    set_number(o, "waited_ms", r->waited_ns / NS_PER_MS);
-    (void)json_object_set_new(o, "end", json_string(wire_ending_name(r->ending)));
+    json_set(o, "start", instant_json(r->start_ns));
+    json_set_number(o, "duration_ms", (r->end_ns - r->start_ns) / NS_PER_MS);
+    json_set_number(o, "waited_ms", r->waited_ns / NS_PER_MS);
+    json_set_string(o, "end", wire_ending_name(r->ending));
     if (r->ending == LOCK_ENDING_BROKEN)
         set_text(o, "broken_by", r->broken_by);
-    (void)json_object_set_new(o, "job", json_boolean(r->job != LOCK_JOB_NONE));
-    (void)json_object_set_new(o, "failed", json_boolean(wire_record_failed(r)));
+    json_set_bool(o, "job", r->job != LOCK_JOB_NONE);
+    json_set_bool(o, "failed", wire_record_failed(r));
     if (r->is_stopped)
-        (void)json_object_set_new(o, "stopped", json_true());
+        json_set_bool(o, "stopped", true);
     if (r->is_downgraded)
-        (void)json_object_set_new(o, "downgraded", json_true());
+        json_set_bool(o, "downgraded", true);
     if (r->outcome != LOCK_OUTCOME_UNKNOWN)
-        set_number(o, "run_ms", r->run_ms);
+        json_set_number(o, "run_ms", r->run_ms);
     if (r->outcome >= LOCK_OUTCOME_EXITED)
-        set_number(o, "exit_status", r->outcome - LOCK_OUTCOME_EXITED);
+        json_set_number(o, "exit_status", r->outcome - LOCK_OUTCOME_EXITED);
     return o;
 }
 
@@ -225,10 +221,10 @@ json_t *totals_json(const Hf__HoldTotals *t)
 {
     json_t *o = json_object();
     set_text(o, "path", t->path);
-    set_number(o, "waited_ms", t->waited_ms);
-    set_number(o, "held_ms", t->held_ms);
-    set_number(o, "n_holds", t->holds);
-    set_number(o, "n_failed", t->failed);
+    json_set_number(o, "waited_ms", t->waited_ms);
+    json_set_number(o, "held_ms", t->held_ms);
+    json_set_number(o, "n_holds", t->holds);
+    json_set_number(o, "n_failed", t->failed);
     return o;
 }
 

@@ -1,6 +1,7 @@
 /* `holdfast cluster level`: shows the cluster's feature level, the version number that determines
  * which features it may use (raftstore/wire/level.h). --hold keeps the level from rising, and
  * --release lets it rise again.  Each node stores that setting separately. */
+#include "raftstore/base/json_set.h"
 #include "tools/cli/status/query_nodes.h"
 #include "tools/cli/status/status.h"
 
@@ -21,9 +22,9 @@ static json_t *level_json(const struct nodes_report *s)
         json_t *o = json_pack("{s:I, s:b}", "id", (json_int_t)node->id, "answers",
                               (int)(node->status != NULL));
         if (node->status != NULL) {
-            (void)json_object_set_new(o, "version", text_json(bytes_str(node->status->version)));
-            (void)json_object_set_new(o, "level_newest", json_integer(node->status->level_newest));
-            (void)json_object_set_new(o, "level_held", json_boolean(node->status->level_held));
+            json_set(o, "version", text_json(bytes_str(node->status->version)));
+            json_set_number(o, "level_newest", node->status->level_newest);
+            json_set_bool(o, "level_held", node->status->level_held);
         }
         (void)json_array_append_new(nodes, o);
     }

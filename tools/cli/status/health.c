@@ -1,5 +1,6 @@
 /* Evaluates cluster health from the nodes' status responses. */
 #include "raftstore/wire/health.h"
+#include "raftstore/base/json_set.h"
 #include "tools/cli/status/query_nodes.h"
 #include "tools/cli/status/wrap.h"
 
@@ -176,8 +177,8 @@ add(json_t *list, const char *word, const struct node_report *node, const char *
     add_text(&text, rest);
     json_t *o = json_pack("{s:s}", "problem", word);
     if (node != NULL && node->id != 0)
-        (void)json_object_set_new(o, "node", json_integer((json_int_t)node->id));
-    (void)json_object_set_new(o, "text", take_text(&text));
+        json_set_number(o, "node", node->id);
+    json_set(o, "text", take_text(&text));
     (void)json_array_append_new(list, o);
 }
 

@@ -4,6 +4,7 @@
 #include "tools/cli/status/quotas.h"
 #include "tools/cli/status/wrap.h"
 
+#include "raftstore/base/json_set.h"
 #include "raftstore/base/text_file.h"
 
 #include <inttypes.h>
@@ -21,30 +22,25 @@ static const char *role_name(int role)
                                                : "?";
 }
 
-static void number(json_t *o, const char *key, uint64_t value)
-{
-    (void)json_object_set_new(o, key, json_integer((json_int_t)value));
-}
-
 static json_t *node_json(const struct node_report *node)
 {
     json_t *o = json_object();
     const Hf__Status *s = node->status;
     char digest[40];
-    number(o, "id", node->id);
-    (void)json_object_set_new(o, "role", json_string(role_name(node->role)));
-    (void)json_object_set_new(o, "address", text_json(bytes_str(node->address)));
-    (void)json_object_set_new(o, "answers", json_boolean(s != NULL));
+    json_set_number(o, "id", node->id);
+    json_set_string(o, "role", role_name(node->role));
+    json_set(o, "address", text_json(bytes_str(node->address)));
+    json_set_bool(o, "answers", s != NULL);
     if (s == NULL) {
-        (void)json_object_set_new(o, "error", text_json(bytes_str(node->error)));
+        json_set(o, "error", text_json(bytes_str(node->error)));
         return o;
     }
     (void)snprintf(digest, sizeof digest, "%016" PRIx64 "%016" PRIx64, s->digest_hi, s->digest_lo);
-    (void)json_object_set_new(o, "state", text_json(bytes_str(s->state)));
-    (void)json_object_set_new(o, "reason", text_json(bytes_str(s->reason)));
-    (void)json_object_set_new(o, "version", text_json(bytes_str(s->version)));
-    (void)json_object_set_new(o, "digest", json_string(digest));
-    (void)json_object_set_new(o, "level_held", json_boolean(s->level_held));
+    json_set(o, "state", text_json(bytes_str(s->state)));
+    json_set(o, "reason", text_json(bytes_str(s->reason)));
+    json_set(o, "version", text_json(bytes_str(s->version)));
+    json_set_string(o, "digest", digest);
+    json_set_bool(o, "level_held", s->level_held);
     const struct {
         const char *key;
         uint64_t value;
@@ -75,11 +71,11 @@ static json_t *node_json(const struct node_report *node)
         {"elections", s->elections},
     };
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
-        number(o, numbers[i].key, numbers[i].value);
+        json_set_number(o, numbers[i].key, numbers[i].value);
     json_t *metrics = json_object();
     for (size_t i = 0; i < s->n_metrics; i++)
-        number(metrics, s->metrics[i]->name, s->metrics[i]->value);
-    (void)json_object_set_new(o, "metrics", metrics);
+        json_set_number(metrics, s->metrics[i]->name, s->metrics[i]->value);
+    json_set(o, "metrics", metrics);
     return o;
 }
 
@@ -135,10 +131,10 @@ static void add_mount(const struct cli *cli, json_t *o)
     if (!read_mount(cli, &m))
         return;
     json_t *mount = json_object();
-    (void)json_object_set_new(mount, "directory", text_json(bytes_str(cli->found)));
-    (void)json_object_set_new(mount, "version", text_json(bytes_str(m.version)));
-    number(mount, "restarts", m.restarts);
-    (void)json_object_set_new(o, "mount", mount);
+    json_set(mount, "directory", text_json(bytes_str(cli->found)));
+    json_set(mount, "version", text_json(bytes_str(m.version)));
+    json_set_number(mount, "restarts", m.restarts);
+    json_set(o, "mount", mount);
 }
 
 static void print_mount(const struct cli *cli)
@@ -160,30 +156,30 @@ static json_t *status_json(const struct cli *cli, const struct nodes_report *s, 
     const struct node_report *top = health_best_node(s);
     for (unsigned i = 0; i < s->n; i++)
         (void)json_array_append_new(nodes, node_json(&s->nodes[i]));
-    number(o, "leader", top->status->leader_id);
-    number(o, "term", top->status->term);
-    (void)json_object_set_new(o, "majority", json_boolean(s->majority));
-    (void)json_object_set_new(o, "digests_differ", json_boolean(health_tables_differ(s)));
-    number(o, "level", health_level(s));
-    number(o, "level_newest", health_level_newest(s));
-    number(o, "level_rises_ms", top->status->level_rises_ms);
-    (void)json_object_set_new(o, "level_kept_by", health_level_kept_by(s));
+    json_set_number(o, "leader", top->status->leader_id);
+    json_set_number(o, "term", top->status->term);
+    json_set_bool(o, "majority", s->majority);
+    json_set_bool(o, "digests_differ", health_tables_differ(s));
+    json_set_number(o, "level", health_level(s));
+    json_set_number(o, "level_newest", health_level_newest(s));
+    json_set_number(o, "level_rises_ms", top->status->level_rises_ms);
+    json_set(o, "level_kept_by", health_level_kept_by(s));
     (void)json_object_set(o, "problems", problems);
     if (top->status->counts != NULL) {
         const Hf__Counts *c = top->status->counts;
-        number(o, "locks", c->locks);
-        number(o, "holds", c->holds);
-        number(o, "holds_max", c->holds_max);
-        number(o, "waiters", c->waiters);
-        number(o, "sessions", c->sessions);
-        number(o, "sessions_lapsed", c->lapsed);
-        number(o, "directories", c->directories);
-        number(o, "files", c->files);
-        number(o, "file_bytes", c->file_bytes);
-        number(o, "last_token", c->last_token);
-        (void)json_object_set_new(o, "quotas", status_quotas_json(c));
+        json_set_number(o, "locks", c->locks);
+        json_set_number(o, "holds", c->holds);
+        json_set_number(o, "holds_max", c->holds_max);
+        json_set_number(o, "waiters", c->waiters);
+        json_set_number(o, "sessions", c->sessions);
+        json_set_number(o, "sessions_lapsed", c->lapsed);
+        json_set_number(o, "directories", c->directories);
+        json_set_number(o, "files", c->files);
+        json_set_number(o, "file_bytes", c->file_bytes);
+        json_set_number(o, "last_token", c->last_token);
+        json_set(o, "quotas", status_quotas_json(c));
     }
-    (void)json_object_set_new(o, "nodes", nodes);
+    json_set(o, "nodes", nodes);
     add_mount(cli, o);
     return o;
 }

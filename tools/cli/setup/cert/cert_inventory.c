@@ -1,5 +1,7 @@
 #include "tools/cli/setup/cert/cert_inventory.h"
 
+#include "raftstore/base/json_set.h"
+
 #include <errno.h>
 #include <glob.h>
 #include <stdio.h>
@@ -15,7 +17,7 @@ static struct cert_entry *find(const struct cert_inventory *v, const char *id)
 static void index_entry(struct cert_inventory *v, size_t i)
 {
     char *id = xasprintf("%s %s", v->entries[i].name, v->entries[i].crt.key);
-    (void)json_object_set_new(v->positions, id, json_integer((json_int_t)i));
+    json_set_number(v->positions, id, i);
     free(id);
 }
 

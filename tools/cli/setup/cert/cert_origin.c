@@ -1,5 +1,7 @@
 #include "tools/cli/setup/cert/cert_origin.h"
 
+#include "raftstore/base/json_set.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -126,7 +128,7 @@ static json_t *select_responses(const struct origin_vote *v, json_t *responses)
         if (is_own && !is_confirmed(v, address, node)) {
             /* Renewal within the installed CA keeps the host working in either case. */
             is_own = cert_integer(node, "generation") <= cert_integer(v->state, "generation");
-            (void)json_object_set_new(node, UNCONFIRMED, json_true());
+            json_set_bool(node, UNCONFIRMED, true);
         }
         if (is_own)
             (void)json_object_set(selected, address, node);
@@ -155,7 +157,7 @@ json_t *cert_origin_select(struct cert_client *c, json_t *responses)
                            "cert renew' with the address of a current member",
                            address);
         } else if (json_object_get(selected, address) == NULL) {
-            (void)json_object_set_new(c->unreachable, address, json_true());
+            json_set_bool(c->unreachable, address, true);
         }
     }
     json_decref(v.voters);
@@ -179,7 +181,7 @@ int cert_origin_save(const char *dir, const json_t *response, json_int_t generat
     json_t *old = cert_read_json(dir, CERT_STATE_FILE), *former = json_object();
     (void)json_object_update(former, json_object_get(old, "former"));
     for (size_t i = 0; i < count_members(old); i++)
-        (void)json_object_set_new(former, cert_string(member_at(old, i), "client"), json_true());
+        json_set_bool(former, cert_string(member_at(old, i), "client"), true);
     for (size_t i = 0; i < count_members(response); i++)
         (void)json_object_del(former, cert_string(member_at(response, i), "client"));
     const json_t *source = has_cluster_id(response) ? response : old;

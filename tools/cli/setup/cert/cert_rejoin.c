@@ -4,6 +4,7 @@
 #include "tools/cli/setup/cert/cert.h"
 #include "tools/cli/setup/join/admission.h"
 
+#include "raftstore/base/json_set.h"
 #include "raftstore/base/log.h"
 
 #include <errno.h>
@@ -33,7 +34,7 @@ json_t *cert_rejoin_request(const struct cli *cli)
         struct certificate crt;
         char *pem = cert_read(dirs[i], "tls.crt");
         if (certificate_parse(pem, &crt) == 0 && crt.is_private)
-            (void)json_object_set_new(own, dirs[i], json_string(pem));
+            json_set_string(own, dirs[i], pem);
         free(pem);
     }
     return own;
@@ -225,12 +226,12 @@ static const char *renew_all(struct readmission *r, json_t *certificates, json_t
                 return why;
             r->main = crt;
         } else if (why != NULL) { /* A revoked gateway must not keep its host's node down. */
-            (void)json_object_set_new(r->skipped, dir, json_string(why));
+            json_set_string(r->skipped, dir, why);
             continue;
         }
         if (pem == NULL)
             return "the inviting host cannot sign with the CA in " HOST_CA_DIR;
-        (void)json_object_set_new(renewed, dir, json_string(pem));
+        json_set_string(renewed, dir, pem);
         free(pem);
     }
     return json_object_size(renewed) > 0

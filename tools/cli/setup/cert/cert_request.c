@@ -5,6 +5,7 @@
 
 #include "raftstore/base/address.h"
 #include "raftstore/base/config_file.h"
+#include "raftstore/base/json_set.h"
 #include "raftstore/base/version.h"
 
 #include <errno.h>
@@ -29,7 +30,7 @@ static void add_address(struct cert_client *c, const char *text)
     struct address address;
     if (json_object_size(c->nodes) < NODES_MAX && address_parse(text, &address) == 0 &&
         !address.is_unix && address.port != 0)
-        (void)json_object_set_new(c->nodes, text, json_true());
+        json_set_bool(c->nodes, text, true);
 }
 
 static void add_list(struct cert_client *c, const char *list)
@@ -122,7 +123,7 @@ static void note_failure(struct cert_call *call, const struct client_reply *repl
     bool is_old = reply->status == -EINVAL || reply->status == -EACCES;
     bool responded = is_old || reply->status == -EPERM;
     if (reply->status == -ETIMEDOUT && !client_info(call->client).refused_by_all)
-        (void)json_object_set_new(c->unreachable, call->address, json_true());
+        json_set_bool(c->unreachable, call->address, true);
     if (!responded && c->code == EXIT_REFUSED)
         return; /* A refusal is the more useful message. */
     c->code = responded ? EXIT_REFUSED : EXIT_UNAVAILABLE;
@@ -220,7 +221,7 @@ static void skip_failed_non_members(struct cert_client *c, json_t *responses)
         for (size_t i = 0; i < json_array_size(members); i++)
             is_needed |= strcmp(cert_string(json_array_get(members, i), "client"), address) == 0;
         if (!is_needed)
-            (void)json_object_set_new(c->unreachable, address, json_true());
+            json_set_bool(c->unreachable, address, true);
     }
 }
 

@@ -3,6 +3,7 @@
 #include "tools/cli/setup/cert/cert_inventory.h"
 
 #include "raftstore/base/address.h"
+#include "raftstore/base/json_set.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -188,15 +189,15 @@ static json_t *host_names(const struct cert_inventory *v, uint64_t node_id)
         if ((uint64_t)cert_integer(member, "id") != node_id ||
             address_parse(cert_string(member, "client"), &a) < 0)
             continue;
-        (void)json_object_set_new(names, a.host, json_true());
+        json_set_bool(names, a.host, true);
         if (isdigit((unsigned char)a.host[0]) == 0)
             a.host[strcspn(a.host, ".")] = '\0';
-        (void)json_object_set_new(names, a.host, json_true());
+        json_set_bool(names, a.host, true);
     }
     for (size_t i = 0; i < v->n; i++)
         if (v->entries[i].crt.identity.kind == IDENTITY_MOUNT &&
             has_key_on(&v->entries[i], node_id))
-            (void)json_object_set_new(names, v->entries[i].crt.identity.name, json_true());
+            json_set_bool(names, v->entries[i].crt.identity.name, true);
     return names;
 }
 

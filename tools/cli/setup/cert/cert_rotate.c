@@ -15,6 +15,7 @@
 #include "tools/cli/setup/host/advice.h"
 #include "tools/cli/setup/join/admission.h"
 
+#include "raftstore/base/json_set.h"
 #include "raftstore/tls/ca.h"
 #include "raftstore/tls/renewal.h"
 
@@ -257,7 +258,7 @@ static json_t *former_nodes(const struct cert_inventory *v)
     const char *name;
     json_object_foreach(v->closed_names, name, record) {
         if (strncmp(name, "node/", strlen("node/")) == 0)
-            (void)json_object_set_new(names, name, json_true());
+            json_set_bool(names, name, true);
     }
     return names;
 }
@@ -277,7 +278,7 @@ static bool is_new_ca_exposed(const struct cert_inventory *v, const json_t *auth
 static void set_trust(json_t *authority, const char *first, const char *second)
 {
     char *trust = xasprintf("%s%s", first, second);
-    (void)json_object_set_new(authority, "trust", json_string(trust));
+    json_set_string(authority, "trust", trust);
     free(trust);
 }
 
@@ -300,7 +301,7 @@ static int add_new_ca(json_t *authority, const char *current)
                         message != NULL ? message : "cannot read " NEXT_DIR);
     } else {
         set_trust(authority, current, crt);
-        (void)json_object_set_new(authority, "next_key", json_string(key));
+        json_set_string(authority, "next_key", key);
     }
     free(key);
     free(crt);
@@ -328,7 +329,7 @@ static int advance(json_t *authority, int step)
     /* Using the time keeps concurrent steps on two nodes from sharing a generation. */
     json_int_t now_ms = (json_int_t)(clock_wall_ns(clock_system()) / NS_PER_MS);
     json_int_t next = cert_integer(authority, "generation") + 1;
-    (void)json_object_set_new(authority, "generation", json_integer(now_ms > next ? now_ms : next));
+    json_set_number(authority, "generation", now_ms > next ? now_ms : next);
     free(second);
     free(first);
     return code == EXIT_DONE ? cert_authority_write(authority) : code;
@@ -382,7 +383,7 @@ static int take_step(struct cli *cli, const struct cert_inventory *v, json_t *au
     if (step > 1)
         uv_sleep(RELOAD_MS);
     else
-        (void)json_object_set_new(authority, "former_nodes", former_nodes(v));
+        json_set(authority, "former_nodes", former_nodes(v));
     code = advance(authority, step);
     if (code == EXIT_DONE) {
         (void)cert_refresh(cli); /* The step is stored, and the service retries after a failure. */

@@ -1,5 +1,6 @@
 #include "tools/cli/setup/cert/revocations.h"
 
+#include "raftstore/base/json_set.h"
 #include "tools/cli/setup/cert/cert.h"
 #include "tools/cli/setup/recovery/backup.h"
 
@@ -28,7 +29,7 @@ static json_t *add_rows(json_t *names, const json_t *rows)
         json_t *row = json_array_get(rows, i);
         const char *name = cert_string(row, "name"), *key = cert_string(row, "key");
         if (json_object_get(names, name) == NULL)
-            (void)json_object_set_new(names, name, json_object());
+            json_set(names, name, json_object());
         json_t *keys = json_object_get(names, name);
         if (!is_barred(json_object_get(keys, key)))
             (void)json_object_set(keys, key, row);
@@ -114,7 +115,7 @@ void revocations_reconcile(struct identities *registry, const json_t *rows)
     bool is_available = true;
     json_object_foreach(known, name, keys) {
         if (json_object_get(current, name) == NULL)
-            (void)json_object_set_new(current, name, json_object());
+            json_set(current, name, json_object());
         int rv = repeat(registry, name, keys, json_object_get(current, name));
         is_available = rv == 0 || rv == -EPERM;
         if (!is_available)

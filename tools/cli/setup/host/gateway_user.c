@@ -8,6 +8,7 @@
 
 #include "raftstore/auth/passwords.h"
 #include "raftstore/auth/policy.h"
+#include "raftstore/base/json_set.h"
 #include "raftstore/base/random.h"
 
 #include <ctype.h>
@@ -91,7 +92,7 @@ set_binding(json_t *policy, const char *path, const char *name, const struct cli
 {
     json_t *roles = json_array();
     if (json_object_get(policy, "bindings") == NULL)
-        (void)json_object_set_new(policy, "bindings", json_array());
+        json_set(policy, "bindings", json_array());
     remove_bindings(json_object_get(policy, "bindings"), path, name);
     (void)json_array_append_new(json_object_get(policy, "bindings"),
                                 json_pack("{s:s, s:o}", "subject", name, "roles", roles));

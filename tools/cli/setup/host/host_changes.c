@@ -1,4 +1,5 @@
 /* Tells whether a setup command has changed anything, by comparing the host's state. */
+#include "raftstore/base/json_set.h"
 #include "tools/cli/setup/cert/cert.h"
 #include "tools/cli/setup/host/advice.h"
 #include "tools/cli/setup/host/gateway.h"
@@ -55,6 +56,6 @@ int host_print_result(int code)
     describe_host(&now);
     bool is_same = bytes_equal(buf_bytes(&now), buf_bytes(&state_before));
     buf_deinit(&now);
-    (void)json_object_set_new(kept_result, "changed", json_boolean(has_other_change || !is_same));
+    json_set_bool(kept_result, "changed", has_other_change || !is_same);
     return print_json(kept_result);
 }

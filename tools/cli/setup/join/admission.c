@@ -1,5 +1,6 @@
 #include "tools/cli/setup/join/admission.h"
 
+#include "raftstore/base/json_set.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/text_file.h"
 #include "raftstore/base/utf8.h"
@@ -382,8 +383,7 @@ static char *add_certificate(const struct admission *a,
         why = a->record(a->arg, replaces ? "issue" : "join", (const char *)crt.data, node_id);
     if (why == NULL) {
         note_certificate(a->dir, path);
-        (void)json_object_set_new(response, identity_kind_name(identity->kind),
-                                  json_string((const char *)crt.data));
+        json_set_string(response, identity_kind_name(identity->kind), (const char *)crt.data);
     } else if (is_new && unlink(path) == 0) { /* The name may belong to another host. */
         (void)rmdir(dirname(path));
     }
@@ -459,13 +459,13 @@ static char *admit(const struct admission *a, const struct join_request *q, json
     if (why == NULL)
         why = claim_name(a, q);
     if (why == NULL && q->raft != NULL) {
-        (void)json_object_set_new(response, "id", json_integer((json_int_t)node.node_id));
+        json_set_number(response, "id", node.node_id);
         why = add_certificate(a, q, &node, "", node.node_id, response);
     }
     if (why == NULL)
         why = add_certificate(a, q, &q->identity, invitation.https_names, node.node_id, response);
     if (why == NULL && invitation.https_names[0] != '\0')
-        (void)json_object_set_new(response, "names", json_string(invitation.https_names));
+        json_set_string(response, "names", invitation.https_names);
     if (why != NULL || is_retry)
         return why;
     char *dir = admission_invitations(a->dir);
@@ -542,7 +542,7 @@ static char *response(const struct admission *a, struct join_request *q, json_t 
                  : admit_with_retries(a, q, ret);
     if (fd >= 0)
         (void)close(fd);
-    (void)json_object_set_new(ret, "members", q->members);
+    json_set(ret, "members", q->members);
     return why;
 }
 

@@ -4,6 +4,7 @@
 #include "tools/cli/setup/join/admission.h"
 #include "tools/cli/setup/setup.h"
 
+#include "raftstore/base/json_set.h"
 #include "raftstore/base/random.h"
 
 #include <arpa/inet.h>
@@ -156,7 +157,7 @@ int invite_make(const struct cli_setup_options *opt,
         code = save(&invitation);
     if (code == EXIT_DONE) {
         *ret = describe(&invitation);
-        (void)json_object_set_new(*ret, "word", json_string(join_token_format(&token, text)));
+        json_set_string(*ret, "word", join_token_format(&token, text));
     }
     return code;
 }

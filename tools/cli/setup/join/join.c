@@ -11,6 +11,7 @@
 #include "tools/cli/setup/join/join_rollback.h"
 #include "tools/cli/setup/setup.h"
 
+#include "raftstore/base/json_set.h"
 #include "raftstore/base/text_file.h"
 #include "raftstore/net/connect.h"
 #include "raftstore/net/resolver.h"
@@ -128,12 +129,12 @@ static json_t *make_join_request(const struct join *j,
                           secret, "request", (const char *)request->data, request->size, "host",
                           host, "clock_s", (json_int_t)(clock_wall_ns(clock_system()) / NS_PER_S));
     if (j->token.kind == IDENTITY_GATEWAY)
-        (void)json_object_set_new(o, "gateway", json_true());
+        json_set_bool(o, "gateway", true);
     if (j->renews)
-        (void)json_object_set_new(o, "certificates", cert_rejoin_request(&(struct cli){0}));
+        json_set(o, "certificates", cert_rejoin_request(&(struct cli){0}));
     if (raft != NULL) {
-        (void)json_object_set_new(o, "raft", json_string(raft));
-        (void)json_object_set_new(o, "client", json_string(client));
+        json_set_string(o, "raft", raft);
+        json_set_string(o, "client", client);
     }
     return o;
 }
@@ -244,7 +245,7 @@ static int request_once(const struct join *j,
         code = make_request(j, &request);
     if (code == EXIT_DONE) {
         json_t *o = make_join_request(j, &request, *ret_raft, *ret_client);
-        (void)json_object_set_new(o, "listens", json_boolean(listener >= 0));
+        json_set_bool(o, "listens", listener >= 0);
         char *text = json_dumps(o, JSON_COMPACT);
         if (exchange_request(fd, j->token.fingerprint, bytes_str(text), RESPONSE_MS, &response,
                              ret_authority, &message) < 0)
@@ -555,7 +556,7 @@ static int request_names(struct join *j, bool is_there, json_t *state, char **re
         code = write_certificate(response, "gateway", HOST_GATEWAY_TLS, &authority);
     if (!is_same)
         free_members(members_of(response, NULL, 0, ret_clients), NULL);
-    (void)json_object_set_new(state, "names", json_string(names));
+    json_set_string(state, "names", names);
     json_decref(response);
     buf_deinit(&authority);
     return code;
@@ -578,7 +579,7 @@ static int join_as_https_gateway(struct join *j, bool is_there)
     if (!is_repeat) {
         code = request_names(j, is_there, state, &clients);
         invitation_set_name(&invitation, j->token.secret);
-        (void)json_object_set_new(state, "invitation", json_string(invitation.name));
+        json_set_string(state, "invitation", invitation.name);
     }
     if (code == EXIT_DONE)
         code = host_serve_https(j->cli, cert_string(state, "names"), j->opt->port, clients);

@@ -1,5 +1,6 @@
 #include "tools/cli/setup/join/join_request.h"
 
+#include "raftstore/base/json_set.h"
 #include "tools/cli/setup/cert/cert.h"
 
 #include <stdlib.h>
@@ -28,7 +29,7 @@ json_t *join_request_respond(const struct admission *a,
                         : admission_respond(a, request, ret_log);
     /* During a CA rotation, the host must trust more than the CA of its join token. */
     if (trust != NULL && json_object_get(reply, "error") == NULL)
-        (void)json_object_set_new(reply, "trust", json_string(trust));
+        json_set_string(reply, "trust", trust);
     /* Only the admission of a node checks the address. */
     bool is_node = json_object_get(reply, "node") != NULL;
     *ret_new_node = is_node ? xstrdup(cert_string(o, "client")) : NULL;

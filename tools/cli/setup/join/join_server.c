@@ -12,6 +12,7 @@
 #include "tools/cli/setup/members.h"
 #include "tools/cli/setup/setup.h"
 
+#include "raftstore/base/json_set.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/notify.h"
 #include "raftstore/base/text_file.h"
@@ -56,8 +57,7 @@ static json_t *read_shared(void *arg, char **ret_message)
     for (unsigned i = 0; i < 2 && shared != NULL; i++) {
         struct buf text = BUF_INIT;
         if (files[i][1] != NULL && text_file_read(files[i][1], SHARED_BYTES_MAX, &text) == 0) {
-            (void)json_object_set_new(shared, files[i][0],
-                                      json_stringn((const char *)text.data, text.size));
+            json_set(shared, files[i][0], json_stringn((const char *)text.data, text.size));
         } else if (files[i][1] != NULL) {
             *ret_message =
                 xasprintf("the inviting host cannot read %s, which all nodes need", files[i][1]);

@@ -6,6 +6,7 @@
  *
  * The new cluster takes over (node_restore.h), so that an old node that returns stops.  An
  * interrupted restore starts over, unless its node already runs. */
+#include "raftstore/base/json_set.h"
 #include "tools/cli/core/probe.h"
 #include "tools/cli/setup/cert/cert.h"
 #include "tools/cli/setup/host/advice.h"
@@ -97,8 +98,7 @@ static void add_members(json_t *addresses, const json_t *state)
 {
     const json_t *members = json_object_get(state, "members");
     for (size_t i = 0; i < json_array_size(members); i++)
-        (void)json_object_set_new(addresses, cert_string(json_array_get(members, i), "client"),
-                                  json_true());
+        json_set_bool(addresses, cert_string(json_array_get(members, i), "client"), true);
 }
 
 /* A node that accepts a connection runs, whether or not it would accept this host's certificate. */

@@ -14,6 +14,7 @@
 #include "tools/cli/status/query_nodes.h"
 
 #include "raftstore/base/config_file.h"
+#include "raftstore/base/json_set.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -237,8 +238,8 @@ static void add_ports(struct take_over *t, const char *raft, const char *client)
 {
     if (strcmp(client, t->node.client) == 0)
         return;
-    (void)json_object_set_new(t->ports, client, json_string(client));
-    (void)json_object_set_new(t->ports, raft, json_string(client));
+    json_set_string(t->ports, client, client);
+    json_set_string(t->ports, raft, client);
 }
 
 static int check_other_members(struct take_over *t)
