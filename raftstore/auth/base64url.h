@@ -1,7 +1,8 @@
 /* Strict unpadded base64url encoding (RFC 4648 section 5, as used by RFC 7515).
  *
  * The decoder rejects padding, white space, other alphabets, impossible lengths and nonzero
- * trailing bits, so each byte string has exactly one encoding. */
+ * trailing bits, so each byte string has exactly one encoding.  Nettle's decoder cannot replace it,
+ * because that one skips white space and requires padding. */
 #ifndef HOLDFAST_AUTH_BASE64URL_H
 #define HOLDFAST_AUTH_BASE64URL_H
 

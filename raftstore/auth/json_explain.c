@@ -1,7 +1,7 @@
 #include "raftstore/auth/json_explain.h"
 
 #include "raftstore/auth/json_place.h"
-#include "raftstore/auth/unicode.h"
+#include "raftstore/base/utf8.h"
 
 /* The context of a JSON syntax error. */
 struct error_context {
@@ -126,7 +126,7 @@ void json_explain(struct bytes text, const json_error_t *error, struct buf *out)
         buf_printf(out, "the file is empty: expected a JSON object");
         return;
     }
-    size_t valid = unicode_valid(text);
+    size_t valid = utf8_valid_size(text);
     size_t at = valid < text.size ? valid : find_token(text, error);
     struct json_place place = json_place_at(text, at);
     buf_printf(out, "line %u: column %u: not JSON: ", place.line, place.column);

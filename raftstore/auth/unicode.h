@@ -29,9 +29,6 @@ static inline bool unicode_is_ascii(struct bytes name)
     return ((any | word) & UINT64_C(0x8080808080808080)) == 0;
 }
 
-/* Return the length of the longest valid UTF-8 prefix. */
-size_t unicode_valid(struct bytes text);
-
 /* Append `name` in NFC. Invalid bytes are copied unchanged. Slashes are preserved, so a path is
  * normalized component by component. */
 void unicode_compose(struct bytes name, struct buf *out);

@@ -51,5 +51,6 @@ base_lib = static_library(
   ),
   version_c,
   include_directories: root_inc,
+  dependencies: unistring_dep,
 )
 base_dep = declare_dependency(link_with: base_lib, include_directories: root_inc)

@@ -1,17 +1,19 @@
 #include "raftstore/base/utf8.h"
 
+#include <unistr.h>
+
 size_t utf8_size(const uint8_t *p, size_t left)
 {
-    size_t n = p[0] < 0x80 ? 1 : p[0] < 0xe0 ? 2 : p[0] < 0xf0 ? 3 : 4;
-    if ((p[0] >= 0x80 && p[0] < 0xc2) || p[0] > 0xf4 || n > left)
-        return 0;
-    for (size_t i = 1; i < n; i++)
-        if ((p[i] & 0xc0) != 0x80)
-            return 0;
-    if ((p[0] == 0xe0 && p[1] < 0xa0) || (p[0] == 0xed && p[1] > 0x9f) ||
-        (p[0] == 0xf0 && p[1] < 0x90) || (p[0] == 0xf4 && p[1] > 0x8f))
-        return 0;
-    return n;
+    ucs4_t c;
+    int n = p[0] < 0x80 ? 1 : u8_mbtoucr(&c, p, left);
+    return n > 0 ? (size_t)n : 0;
+}
+
+size_t utf8_valid_size(struct bytes text)
+{
+    const uint8_t *p = text.data;
+    const uint8_t *bad = text.size > 0 ? u8_check(p, text.size) : NULL;
+    return bad != NULL ? (size_t)(bad - p) : text.size;
 }
 
 /* Match the bidirectional controls U+061C, U+200E, U+200F, U+202A to U+202E and U+2066 to U+2069.

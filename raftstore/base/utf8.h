@@ -12,6 +12,9 @@
  * @left: bytes available, at least 1. */
 size_t utf8_size(const uint8_t *p, size_t left);
 
+/* Return the length of the longest valid UTF-8 prefix. */
+size_t utf8_valid_size(struct bytes text);
+
 /* Like utf8_size(), but also returns 0 for characters that are unsafe to display: C0, C1 and DEL,
  * which terminals interpret, and bidirectional controls, which can disguise a name (Unicode TR 36).
  */

@@ -4,6 +4,7 @@
 #include <zlib.h>
 
 #include "raftstore/base/clock.h"
+#include "raftstore/base/utf8.h"
 
 static void add_sum_u64(struct snapshot_cursor *c, uint64_t value)
 {
@@ -65,27 +66,7 @@ static void flag(struct snapshot_cursor *c, const char *name, bool *value)
 /* Return true for valid UTF-8 without NUL, which can be stored as SQLite TEXT. */
 static bool is_text(struct bytes b)
 {
-    const uint8_t *p = b.data;
-    for (size_t i = 0; i < b.size;) {
-        uint8_t first = p[i++];
-        unsigned n_more = first < 0x80   ? 0
-                          : first < 0xc2 ? 9
-                          : first < 0xe0 ? 1
-                          : first < 0xf0 ? 2
-                                         : 3;
-        if (first == 0 || first > 0xf4 || n_more > b.size - i)
-            return false;
-        uint32_t code = n_more == 0 ? first : first & (0x3fu >> n_more);
-        for (; n_more > 0; n_more--) {
-            if ((p[i] & 0xc0) != 0x80)
-                return false;
-            code = code << 6 | (p[i++] & 0x3fu);
-        }
-        bool overlong = (first == 0xe0 && code < 0x800) || (first == 0xf0 && code < 0x10000);
-        if (overlong || code > 0x10ffff || (code >= 0xd800 && code <= 0xdfff))
-            return false;
-    }
-    return true;
+    return b.size == 0 || (memchr(b.data, 0, b.size) == NULL && utf8_valid_size(b) == b.size);
 }
 
 static void bytes(struct snapshot_cursor *c, const char *name, struct bytes *b)
