@@ -1,6 +1,7 @@
 # Pure: no I/O, no clock, no threads.
 replica_sources = files(
   'apply.c',
+  'libraft_fields.c',
   'replica.c',
   'replica_apply.c',
   'replica_codec.c',

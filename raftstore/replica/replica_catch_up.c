@@ -2,32 +2,7 @@
  * entries after acknowledging them. */
 #include "raftstore/replica/replica_impl.h"
 
-/* The layout of libraft's private record of a follower, whose match index no function can lower. */
-struct core_progress {
-    uint16_t state; /* 0: probing for the end of the follower's log. */
-    uint16_t other[3];
-    uint64_t next_index, match_index;
-    uint64_t times_and_snapshot[4];
-};
-
-/* Make libraft forget what a follower has stored, which is always safe.
- * Return: false if libraft's records do not have the expected layout. */
-static bool forget_progress(struct replica *r, uint64_t id, uint64_t next_index)
-{
-    struct core_progress *all = (struct core_progress *)r->core.leader_state.progress;
-    const struct raft_configuration *c = &r->core.configuration;
-    for (unsigned i = 0; i < c->n; i++) {
-        raft_index match = 0;
-        if (raft_match_index(&r->core, c->servers[i].id, &match) != 0 ||
-            all[i].match_index != match)
-            return false;
-    }
-    struct core_progress *p = &all[replica_member(r, id) - c->servers];
-    p->state = 0;
-    p->match_index = 0;
-    p->next_index = next_index;
-    return true;
-}
+#include "raftstore/replica/libraft_fields.h"
 
 static void repair(struct replica *r, struct peer *p, uint64_t match, uint64_t last)
 {
@@ -40,7 +15,7 @@ static void repair(struct replica *r, struct peer *p, uint64_t match, uint64_t l
                      "honors syncs\"",
                      (unsigned long long)p->id, (unsigned long long)match,
                      (unsigned long long)last);
-    if (!forget_progress(r, p->id, last + 1))
+    if (!libraft_forget_progress(&r->core, p->id, last + 1))
         replica_fatal(r,
                       "cannot repair node %llu with this build of libraft: install version 0.22.1",
                       (unsigned long long)p->id);

@@ -1,6 +1,8 @@
 /* Drives libraft's state machine (the core): feeds it events and carries out its updates. */
 #include "raftstore/replica/replica_impl.h"
 
+#include "raftstore/replica/libraft_fields.h"
+
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -226,7 +228,7 @@ static void core_configure(struct replica *r)
 {
     unsigned entry_kib = (unsigned)(r->config.entry_bytes_max / 1024 + 1);
     unsigned inflight = 8 * 1024 / entry_kib;
-    r->core.tracer = NULL;
+    libraft_disable_tracing(&r->core);
     raft_seed(&r->core, (unsigned)(r->config.seed ^ r->config.seed >> 32));
     raft_set_pre_vote(&r->core, true);
     raft_set_heartbeat_timeout(&r->core, r->config.heartbeat_ms);
@@ -305,9 +307,7 @@ static unsigned core_rank(const struct replica *r, uint64_t leader)
 
 void core_forget_leader(struct replica *r)
 {
-    raft_free(r->core.follower_state.current_leader.address);
-    r->core.follower_state.current_leader.id = 0;
-    r->core.follower_state.current_leader.address = NULL;
+    libraft_forget_leader(&r->core);
     core_state_check(r);
 }
 
@@ -323,7 +323,7 @@ void core_leader_exited(struct replica *r, uint64_t id)
     /* Move the start of the election timer instead of changing the timeout, because a changed
      * timeout would stay in effect if the leader came back. */
     if (stand_ms > timeout_ms && stand_ms - timeout_ms < r->core.election_timer_start)
-        r->core.election_timer_start = stand_ms - timeout_ms;
+        libraft_set_election_start(&r->core, stand_ms - timeout_ms);
     core_forget_leader(r);
 }
 

@@ -6,6 +6,8 @@
  * and several round trips to hear from a winner.  None of this affects safety, which rests on the votes. */
 #include "raftstore/replica/replica_impl.h"
 
+#include "raftstore/replica/libraft_fields.h"
+
 #define GATHER_NS (50 * NS_PER_MS) /* A client without a leader asks every 25 to 31 ms. */
 /* After a vote that took this long, a further sync would cost much more than GATHER_NS. */
 #define SLOW_VOTE_NS (4 * GATHER_NS)
@@ -62,7 +64,8 @@ bool election_on_timeout(struct replica *r)
         /* The first responses can take as long as the votes did. */
         uint64_t round_ms = (r->lead.elected_at_ns - r->writes.vote_stored_ns) / NS_PER_MS;
         bool is_new = !r->ready && r->writes.vote_stored_ns <= r->lead.elected_at_ns;
-        r->core.election_timeout = replica_election_ms(r) + (is_new ? 2 * (unsigned)round_ms : 0);
+        libraft_set_leader_timeout(&r->core,
+                                   replica_election_ms(r) + (is_new ? 2 * (unsigned)round_ms : 0));
         return false;
     }
     if (r->now_ns / NS_PER_MS < raft_timeout(&r->core))
@@ -72,7 +75,7 @@ bool election_on_timeout(struct replica *r)
         core_forget_leader(r);
     if (!is_storing_vote(r) && !awaits_votes(r))
         return false;
-    r->core.election_timer_start = r->now_ns / NS_PER_MS;
+    libraft_set_election_start(&r->core, r->now_ns / NS_PER_MS);
     raft_set_election_timeout(&r->core, replica_election_ms(r)); /* Draws a new random timeout. */
     for (unsigned i = 0; i < r->n_peers; i++)
         r->peers[i].pre_voted_term = 0;
@@ -116,8 +119,7 @@ static void count_pre_vote(struct replica *r, uint64_t from, uint64_t term)
     }
     if (2 * n_votes <= replica_voters(r))
         return;
-    r->core.candidate_state.disrupt_leader = false; /* A transfer entitles to one attempt. */
-    r->core.candidate_state.randomized_election_timeout = 0;
+    libraft_expire_candidacy(&r->core);
     (void)core_step(r, &(struct raft_event){.type = RAFT_TIMEOUT}, NULL); /* Failure is fatal. */
 }
 

@@ -6,6 +6,7 @@
 #include "raftstore/replica/replica_impl.h"
 
 #include "raftstore/lock/registry.h"
+#include "raftstore/replica/libraft_fields.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -471,10 +472,10 @@ static void transfer_flush(struct replica *r)
         raft_index match = 0;
         /* libraft sends TimeoutNow once, after any response.  A target that is behind ignores it. */
         if (raft_match_index(&r->core, r->admin.id, &match) == 0 && match < log_last(&r->log))
-            r->core.leader_state.transferring = false;
+            libraft_repeat_transfer(&r->core);
         /* With slow disks, the target would otherwise be one write behind at each attempt. */
         if (r->now_ns < r->admin.since_ns + r->admin.syncs_ns)
-            r->core.leader_state.transfer_start = r->now_ns / NS_PER_MS;
+            libraft_set_transfer_start(&r->core, r->now_ns / NS_PER_MS);
         if (raft_transferee(&r->core) == 0 &&
             !(in_time && member_is_live(r, r->admin.id) && transfer_try(r)))
             admin_end(r, REPLICA_REFUSED,
