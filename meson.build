@@ -33,6 +33,8 @@ if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', '-fno-sanitize=pointer-overflow', language: 'c')
 endif
 
+root_inc = include_directories('.')
+
 crypt_dep = dependency('libxcrypt', version: '>= 4.4')
 curl_dep = dependency('libcurl', version: '>= 7.85')
 fuse_dep = dependency('fuse3', version: '>= 3.14')
@@ -53,25 +55,13 @@ raft_dep = dependency('raft', version: ['>= 0.22.1', '< 0.23'], required: false)
 if not raft_dep.found()
   error('libraft >= 0.22.1 and < 0.23 was not found. ' + raft_remedy)
 endif
-# libraft's development branch also reports version 0.22.1, but it returns submitted entries in a copy that the
-# caller must free, so a node would leak memory with each entry. Its header does not show this reliably.
 raft_probe = '''
-#include <raft.h>
+#include "raftstore/replica/libraft_probe.h"
 #include <stdio.h>
 int main(void)
 {
-    static struct raft r;
-    static char data[8];
-    struct raft_snapshot_metadata snapshot = {.index = 1, .term = 1, .configuration_index = 1};
-    struct raft_entry entry = {.term = 1, .type = RAFT_COMMAND, .buf = {data, sizeof data}, .batch = data};
-    struct raft_event start = {.type = RAFT_START, .start = {.term = 1, .metadata = &snapshot, .start_index = 2}};
-    struct raft_event submit = {.type = RAFT_SUBMIT, .submit = {.entries = &entry, .n = 1}};
-    struct raft_update update;
-    if (raft_init(&r, NULL, NULL, 1, "1") != 0 ||
-        raft_configuration_add(&snapshot.configuration, 1, "1", RAFT_VOTER) != 0 ||
-        raft_step(&r, &start, &update) != 0 || raft_step(&r, &submit, &update) != 0)
-        return 1;
-    puts(update.entries.batch == &entry ? "borrowed" : "copied");
+    enum libraft_entries result = libraft_probe();
+    puts(result == LIBRAFT_BORROWS ? "borrowed" : result == LIBRAFT_COPIES ? "copied" : "failed");
     return fflush(stdout);
 }
 '''
@@ -80,6 +70,7 @@ if meson.can_run_host_binaries()
     raft_probe,
     name: 'libraft entry ownership',
     dependencies: raft_dep,
+    include_directories: root_inc,
     args: '-Wl,-rpath,' + raft_dep.get_variable('libdir'), # The loader could otherwise find another libraft.
   )
   if raft_probe_result.stdout().strip() == 'copied'
@@ -100,8 +91,6 @@ threads_dep = dependency('threads')
 uv_dep = dependency('libuv', version: '>= 1.40')
 unistring_dep = cc.find_library('unistring', has_headers: ['uninorm.h', 'unistr.h'])
 zlib_dep = dependency('zlib')
-
-root_inc = include_directories('.')
 
 subdir('raftstore')
 subdir('fs')

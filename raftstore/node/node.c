@@ -4,6 +4,7 @@
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/random.h"
+#include "raftstore/replica/libraft_probe.h"
 #include "raftstore/wire/level.h"
 
 #include <assert.h>
@@ -414,6 +415,12 @@ int node_start(const struct node_config *config, struct node **ret_node, char **
         *ret_message = xasprintf("node %llu is not among the members: add a --member option for it",
                                  (unsigned long long)config->id);
         return -EINVAL;
+    }
+    if (libraft_probe() != LIBRAFT_BORROWS) {
+        *ret_message = xstrdup(
+            "the installed libraft does not manage memory like its release v0.22.1: "
+            "install that release instead of a development build, or use Holdfast's packages");
+        return -ELIBBAD;
     }
     struct node *n = node_new(config, own);
     int rv = start_parts(n, own, ret_message);

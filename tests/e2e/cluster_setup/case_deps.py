@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """tools/deps adds an apt source only on Debian 12 and removes it after a failure.  Elsewhere it installs nothing
-without a usable libraft.  Meson rejects a libraft with the memory ownership rules of its development branch.
+without a usable libraft.  Meson and the nodes reject a libraft that owns memory like its development branch.
 
 The real apt and dpkg run in a mount namespace, with their own state and a local archive of empty packages."""
 # seconds: 20
@@ -193,11 +193,25 @@ def meson_checks_libraft(directory):
           "warnings are errors in a default build")
 
 
+def nodes_check_libraft_at_start(test):
+    directory = Path(test.directory)
+    (directory / "locks").mkdir()
+    for program, *arguments in (
+            ("raftstore/node/holdfastd", "--id=1", f"--data={directory}/data", "--bootstrap",
+             "--member=1=127.0.0.1:7401,127.0.0.1:7400"),
+            ("fs/mount.holdfast", "local", directory / "locks", "-o", f"data={directory}/data")):
+        result = run("timeout", "60", Path(test.build) / program, *arguments,
+                     LD_PRELOAD=str(directory / "copying/libcopying.so"))
+        check(result.returncode not in (0, 124) and "release v0.22.1" in result.stdout,
+              f"{program} does not refuse the library:\n{result.stdout}")
+
+
 def main(test):
     test.need_root()
     for scenario in (debian_gets_a_supported_libraft, ubuntu_needs_a_locally_built_libraft,
                      error_lists_packages_without_apt, meson_checks_libraft):
         scenario(Path(test.directory))
+    nodes_check_libraft_at_start(test)
 
 
 if __name__ == "__main__":
