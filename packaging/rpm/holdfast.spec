@@ -69,7 +69,8 @@ mount them. It accepts the access tokens of OAuth 2.0.
 %build
 %{?set_build_flags}
 # The directories match the Debian packages' file lists.
-meson setup build-rpm --prefix=/usr --sysconfdir=/etc --buildtype=debugoptimized -Db_lto=true -Dtests=false
+meson setup build-rpm --prefix=/usr --sysconfdir=/etc --buildtype=debugoptimized -Db_lto=true -Dtests=false \
+    -Draft_static=true
 ninja -C build-rpm %{?_smp_mflags}
 
 %install
