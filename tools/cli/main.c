@@ -190,9 +190,7 @@ static int run(struct cli *cli, struct cli_options *options, int argc, char **ar
     uint64_t given = 0;
     option_table_getopt(command_all_options(), all, COMMAND_OPTIONS_MAX);
     options->command = find_line(argc, argv, &argc);
-    int code = parse(cli, options, all, argc, argv, &given);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(parse(cli, options, all, argc, argv, &given));
     if ((given & OPTION_BIT(OPTION_HELP)) != 0)
         return print_help(argc - optind, argv + optind);
     if ((given & OPTION_BIT(OPTION_VERSION)) != 0 ||

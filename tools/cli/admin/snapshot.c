@@ -72,11 +72,8 @@ static int finish(struct saving *s, const char *temporary, const char *file)
 
 int snapshot_save(struct cli *cli, const char *what, const char *file, bool prints)
 {
-    int code = cli_connect(cli, false);
-    if (code == EXIT_DONE)
-        code = cli_need_quorum(cli, what);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(cli_connect(cli, false));
+    RETURN_IF_FAILED(cli_need_quorum(cli, what));
     Hf__Admin admin = HF__ADMIN__INIT;
     struct saving s = {0};
     char temporary[PATH_MAX], text[300] = "";

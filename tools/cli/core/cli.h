@@ -6,6 +6,7 @@
 #ifndef HOLDFAST_TOOLS_CLI_CORE_CLI_H
 #define HOLDFAST_TOOLS_CLI_CORE_CLI_H
 
+#include "tools/cli/core/cleanup.h"
 #include "tools/cli/core/options.h"
 #include "tools/cli/term/text_width.h"
 

@@ -170,10 +170,9 @@ int cli_connect(struct cli *cli, bool with_session)
         code = find_cluster(cli);
     if (!cli->by_mount)
         forget_socket(cli);
-    if (code == EXIT_DONE && is_own)
-        code = use_root_tls(cli);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(code);
+    if (is_own)
+        RETURN_IF_FAILED(use_root_tls(cli));
     char agent[VERSION_AGENT_BYTES], *addresses = addresses_of(cli);
     struct client_config config = cli_client_config(cli);
     config.addresses = addresses;

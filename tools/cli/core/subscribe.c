@@ -85,9 +85,7 @@ static int check(struct cli_subscription *f, const char *what)
 static int begin(struct cli_subscription *f, const char *what)
 {
     struct cli *cli = f->cli;
-    int code = check(f, what);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(check(f, what));
     subscribe(f);
     if (f->proxy_decides && cli_left_ms(cli) > REFUSED_MS)
         cli->end_mono_ns = clock_mono_ns(clock_system()) + REFUSED_MS * NS_PER_MS;
@@ -114,17 +112,15 @@ int subscribe_begin(
     cli->watch_arg = f;
     if (n > 1)
         return cli_fail(EXIT_USAGE, "%s takes one prefix at most", what);
-    int code = n == 1 ? cli_path(cli, cli_without_slash(words[0]), &f->prefix) : EXIT_DONE;
-    if (code == EXIT_DONE && f->prefix == NULL)
+    if (n == 1)
+        RETURN_IF_FAILED(cli_path(cli, cli_without_slash(words[0]), &f->prefix));
+    if (f->prefix == NULL)
         f->prefix = xstrdup("");
-    if (code == EXIT_DONE)
-        code = cli_connect(cli, false);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(cli_connect(cli, false));
     (void)uv_timer_init(&cli->loop, &f->notice_timer); /* These libuv calls cannot fail. */
     f->notice_timer.data = f;
     (void)uv_timer_start(&f->notice_timer, on_notice_timer, NOTICE_MS, 0);
-    code = begin(f, what);
+    int code = begin(f, what);
     uv_close((uv_handle_t *)&f->notice_timer, NULL);
     return code;
 }

@@ -368,12 +368,12 @@ report_unreachable(struct doctor *d, const char *message, const struct doctor_no
 /* Query all nodes.  A removed node redirects no client, but its status can lead to the leader. */
 static int query_cluster(struct cli *cli, struct nodes_report **ret)
 {
-    int code = query_nodes_all(cli, "doctor", ret);
-    if (code != EXIT_DONE || (*ret)->majority)
-        return code;
+    RETURN_IF_FAILED(query_nodes_all(cli, "doctor", ret));
+    if ((*ret)->majority)
+        return EXIT_DONE;
     const struct node_report *top = health_best_node(*ret);
     if (strcmp(top->status->state, "leader") != 0 || cli->socket != NULL)
-        return code;
+        return EXIT_DONE;
     cli_disconnect(cli);
     free(cli->cluster);
     cli->cluster = xstrdup(top->address);

@@ -130,12 +130,12 @@ list_and_break(struct cli *cli, const struct cli_lock_options *opt, struct host_
                         opt->host);
     if (!cli->json)
         table_print(&all->table);
-    int code = opt->yes ? EXIT_DONE : confirm(all, opt->host);
-    if (code == EXIT_DONE)
-        code = break_all(cli, all);
-    if (code == EXIT_DONE && cli->json)
-        code = print_json(json_pack("{s:O}", "holds", all->list));
-    return code;
+    if (!opt->yes)
+        RETURN_IF_FAILED(confirm(all, opt->host));
+    RETURN_IF_FAILED(break_all(cli, all));
+    if (cli->json)
+        return print_json(json_pack("{s:O}", "holds", all->list));
+    return EXIT_DONE;
 }
 
 int cli_break_host(struct cli *cli, const struct cli_lock_options *opt)

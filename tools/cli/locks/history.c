@@ -250,21 +250,17 @@ int cli_history(struct cli *cli, const struct cli_options *options, int n, char 
                                 .query = HF__QUERY__INIT,
                                 .n_left =
                                     options->lock.limit != 0 ? options->lock.limit : ROWS_DEFAULT};
-    char *path = NULL;
+    AUTO_FREE char *path = NULL;
     cli->by_mount = true;
     if (n > 1)
         return cli_fail(EXIT_USAGE, "history takes at most one path");
-    int code = set_period(&options->history, &l.query);
-    if (code == EXIT_DONE && n == 1)
-        code = cli_path(cli, cli_without_slash(words[0]), &path);
-    if (code == EXIT_DONE)
-        code = cli_connect(cli, false);
+    RETURN_IF_FAILED(set_period(&options->history, &l.query));
+    if (n == 1)
+        RETURN_IF_FAILED(cli_path(cli, cli_without_slash(words[0]), &path));
+    RETURN_IF_FAILED(cli_connect(cli, false));
     l.query.what = HF__QUERY__WHAT__HISTORY;
     l.query.path = pack_binary(bytes_str(path != NULL ? path : ""));
     l.query.failed = options->history.failed;
     l.query.summary = options->history.summary;
-    if (code == EXIT_DONE)
-        code = list(&l);
-    free(path);
-    return code;
+    return list(&l);
 }

@@ -34,18 +34,17 @@ static void targets_deinit(struct targets *t)
  * mount, which must not affect how the next argument is read. */
 static int resolve_on_same_mount(struct cli *cli, struct targets *t, unsigned i)
 {
-    char *previous = cli->cluster;
+    AUTO_FREE char *previous = cli->cluster;
     cli->cluster = NULL;
-    int code = cli_path(cli, t->words[i], &t->paths[i]);
+    RETURN_IF_FAILED(cli_path(cli, t->words[i], &t->paths[i]));
     bool same = previous == NULL || cli->cluster == NULL ? previous == cli->cluster
                                                          : strcmp(previous, cli->cluster) == 0;
-    free(previous);
-    if (code == EXIT_DONE && i > 0 && !same)
+    if (i > 0 && !same)
         return cli_fail(
             EXIT_USAGE,
             "%s and %s may be in different clusters; use only names, or only paths on one mount",
             t->words[0], t->words[i]);
-    return code;
+    return EXIT_DONE;
 }
 
 /* Resolve the arguments and connect.  Call targets_deinit() even after a failure. */
@@ -57,23 +56,21 @@ static int targets_connect(struct cli *cli,
                            struct targets *ret)
 {
     bool has_cluster = cli->cluster != NULL;
-    int code = cli_check_pool(opt, what, n, words);
-    if (code == EXIT_DONE && !opt->any && n != 1)
-        code = cli_fail(EXIT_USAGE, "%s takes one path, or a pool with --any", what);
-    *ret = (struct targets){.words = words, .n = code == EXIT_DONE ? (unsigned)n : 0};
-    for (unsigned i = 0; i < ret->n && code == EXIT_DONE; i++) {
-        code = has_cluster ? cli_path(cli, words[i], &ret->paths[i])
-                           : resolve_on_same_mount(cli, ret, i);
-        if (code == EXIT_DONE && ret->paths[i][0] == '\0')
-            code = cli_fail(EXIT_USAGE, "the root directory cannot be locked");
-        if (code == EXIT_DONE)
-            code = cli_check_overlap(words, ret->paths, i, opt->count > 1, true);
+    RETURN_IF_FAILED(cli_check_pool(opt, what, n, words));
+    if (!opt->any && n != 1)
+        return cli_fail(EXIT_USAGE, "%s takes one path, or a pool with --any", what);
+    *ret = (struct targets){.words = words, .n = (unsigned)n};
+    for (unsigned i = 0; i < ret->n; i++) {
+        RETURN_IF_FAILED(has_cluster ? cli_path(cli, words[i], &ret->paths[i])
+                                     : resolve_on_same_mount(cli, ret, i));
+        if (ret->paths[i][0] == '\0')
+            return cli_fail(EXIT_USAGE, "the root directory cannot be locked");
+        RETURN_IF_FAILED(cli_check_overlap(words, ret->paths, i, opt->count > 1, true));
         bool is_name = words[i][0] != '/' && (has_cluster || cli->cluster == NULL);
-        if (code == EXIT_DONE && opt->any)
-            code = cli_check_pattern(words[i], is_name);
+        if (opt->any)
+            RETURN_IF_FAILED(cli_check_pattern(words[i], is_name));
     }
-    assert(code != EXIT_DONE || ret->n > 0);
-    return code == EXIT_DONE ? cli_connect(cli, true) : code;
+    return cli_connect(cli, true);
 }
 
 static uint64_t remaining_ms(const struct cli_result *r)
@@ -244,13 +241,11 @@ static int report_acquire(struct cli *cli,
     if (opt->count > 1 && r->code == LOCK_EXISTS)
         return cli_fail(EXIT_REFUSED,
                         "acquire: this owner holds %s in a different mode; release it first", path);
-    int code = check_result(cli, r, "acquire", path);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(check_result(cli, r, "acquire", path));
     if (r->grant.n != cli_n_needed(opt, t->n))
         return cli_fail_status(cli, -EPROTO, "acquire",
                                "the cluster granted the wrong number of locks");
-    code = too_late(r) ? fail_too_late("acquire", t, &r->grant) : print_leases(cli, t, r, opt);
+    int code = too_late(r) ? fail_too_late("acquire", t, &r->grant) : print_leases(cli, t, r, opt);
     if (code == EXIT_DONE && (fflush(stdout) != 0 || ferror(stdout)))
         code = cli_fail(EXIT_CANT_WRITE,
                         "acquire: cannot write the fencing token to standard output: %s; "
@@ -282,7 +277,7 @@ int cli_acquire(struct cli *cli, const struct cli_options *options, int n, char 
     Hf__Command command = HF__COMMAND__INIT;
     struct cli_result r = {0};
     char generated[CLI_OWNER_BYTES], program[LOCK_NAME_BYTES_MAX + 1];
-    struct targets t;
+    AUTO(targets_deinit) struct targets t = {0};
     cli->by_mount = true;
     cli_make_owner(generated);
     const char *owner = opt->owner != NULL ? opt->owner : generated;
@@ -312,16 +307,13 @@ int cli_acquire(struct cli *cli, const struct cli_options *options, int n, char 
         cli->session_ttl_ms = MIN(MAX(command.ttl_ms, WAIT_SESSION_MS_MIN), CLI_SESSION_TTL_MS);
     }
     cli_wait_begin(opt->wait_ms);
-    int code = targets_connect(cli, opt, "acquire", n, words, &t);
-    if (code == EXIT_DONE) {
-        struct cli_lock_options shown = *opt;
-        shown.owner = owner;
-        send_with_retry(cli, command, t.paths, t.n, &r);
-        code = report_acquire(cli, &t, &r, &shown);
-        if (code != EXIT_DONE && is_unknown(cli, &r))
-            warn_may_be_held(&t, owner, command.ttl_ms);
-    }
-    targets_deinit(&t);
+    RETURN_IF_FAILED(targets_connect(cli, opt, "acquire", n, words, &t));
+    struct cli_lock_options shown = *opt;
+    shown.owner = owner;
+    send_with_retry(cli, command, t.paths, t.n, &r);
+    int code = report_acquire(cli, &t, &r, &shown);
+    if (code != EXIT_DONE && is_unknown(cli, &r))
+        warn_may_be_held(&t, owner, command.ttl_ms);
     return code;
 }
 
@@ -356,15 +348,14 @@ static int send_for_each(struct cli *cli,
 {
     unsigned n_held = 0;
     *ret = (struct cli_result){.deadline_boot_ns = UINT64_MAX};
+    assert(t->n > 0);
     for (unsigned i = 0; i < t->n; i++) {
         struct cli_result r;
         cli_restart_timeout(cli);
         send_with_retry(cli, *command, &t->paths[i], 1, &r);
         if (opt->any && (r.code == LOCK_NOT_HELD || r.code == LOCK_NOT_OWNER))
             continue;
-        int code = check_result(cli, &r, what, t->paths[i]);
-        if (code != EXIT_DONE)
-            return code;
+        RETURN_IF_FAILED(check_result(cli, &r, what, t->paths[i]));
         if (r.deadline_boot_ns < ret->deadline_boot_ns) {
             ret->deadline_boot_ns = r.deadline_boot_ns;
             ret->ttl_ms = r.ttl_ms;
@@ -385,7 +376,7 @@ static int renew_or_release(
     const char *what = renews ? "renew" : "release";
     Hf__Command command = HF__COMMAND__INIT;
     struct cli_result r;
-    struct targets t;
+    AUTO(targets_deinit) struct targets t = {0};
     cli->by_mount = true;
     if ((opt->token != 0) == (opt->owner != NULL))
         return cli_fail(EXIT_USAGE, "%s needs --token N or --owner ID", what);
@@ -397,15 +388,13 @@ static int renew_or_release(
     command.op = renews ? LOCK_OP_RENEW : LOCK_OP_RELEASE;
     command.token = opt->token;
     command.ttl_ms = opt->ttl_ms;
-    int code = targets_connect(cli, opt, what, n, words, &t);
-    if (code == EXIT_DONE)
-        code = send_for_each(cli, opt, what, &command, &t, &r);
-    if (code == EXIT_DONE && renews)
-        code = too_late(&r) ? fail_too_late(what, &t, &r.grant) : print_leases(cli, &t, &r, opt);
-    else if (code == EXIT_DONE && cli->json)
-        code = print_done("released", &t, &r.grant, opt->any);
-    targets_deinit(&t);
-    return code;
+    RETURN_IF_FAILED(targets_connect(cli, opt, what, n, words, &t));
+    RETURN_IF_FAILED(send_for_each(cli, opt, what, &command, &t, &r));
+    if (renews)
+        return too_late(&r) ? fail_too_late(what, &t, &r.grant) : print_leases(cli, &t, &r, opt);
+    if (cli->json)
+        return print_done("released", &t, &r.grant, opt->any);
+    return EXIT_DONE;
 }
 
 int cli_renew(struct cli *cli, const struct cli_options *options, int n, char **words)
@@ -422,9 +411,7 @@ static int break_session(struct cli *cli, uint64_t id)
 {
     Hf__Command command = HF__COMMAND__INIT;
     struct cli_result r;
-    int code = cli_connect(cli, true);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(cli_connect(cli, true));
     command.op = LOCK_OP_BREAK;
     cli_set_names(&command, "");
     command.target_session = id;
@@ -446,7 +433,7 @@ int cli_break(struct cli *cli, const struct cli_options *options, int n, char **
     const struct cli_lock_options *opt = &options->lock;
     Hf__Command command = HF__COMMAND__INIT;
     struct cli_result r;
-    struct targets t;
+    AUTO(targets_deinit) struct targets t = {0};
     cli->uses_reserve = true;
     if ((opt->host != NULL) + (opt->session != 0) + (n != 0 || opt->token != 0) > 1)
         return cli_fail(EXIT_USAGE, "break takes either --host, --session, or a path and --token");
@@ -464,11 +451,9 @@ int cli_break(struct cli *cli, const struct cli_options *options, int n, char **
     command.op = LOCK_OP_BREAK;
     cli_set_names(&command, "");
     command.token = opt->token;
-    int code = targets_connect(cli, opt, "break", n, words, &t);
-    if (code == EXIT_DONE)
-        code = send_for_each(cli, opt, "break", &command, &t, &r);
-    if (code == EXIT_DONE && cli->json)
-        code = print_done("broken", &t, &r.grant, false);
-    targets_deinit(&t);
-    return code;
+    RETURN_IF_FAILED(targets_connect(cli, opt, "break", n, words, &t));
+    RETURN_IF_FAILED(send_for_each(cli, opt, "break", &command, &t, &r));
+    if (cli->json)
+        return print_done("broken", &t, &r.grant, false);
+    return EXIT_DONE;
 }

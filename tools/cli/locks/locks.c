@@ -202,25 +202,21 @@ static void show_tree_lock(struct cli *cli, Hf__Query query, const char *directo
 int cli_show(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     Hf__Query query = HF__QUERY__INIT;
-    char *path = NULL;
+    AUTO_FREE char *path = NULL;
     (void)options;
     cli->by_mount = true;
     if (n != 1)
         return cli_fail(EXIT_USAGE, "show takes one path");
-    int code = cli_path(cli, cli_without_slash(words[0]), &path);
-    if (code == EXIT_DONE)
-        code = cli_connect(cli, false);
-    if (code == EXIT_DONE) {
-        struct show_state l = {.cli = cli, .path = words[0]};
-        query.what = HF__QUERY__WHAT__SHOW;
-        query.path = pack_binary(bytes_str(path));
-        query.with_text = true;
-        int status = cli_query(cli, &query, on_show, &l);
-        code = status == 0 ? l.code : cli_fail_status(cli, status, "show", NULL);
-        if (l.is_directory)
-            show_tree_lock(cli, query, path);
-    }
-    free(path);
+    RETURN_IF_FAILED(cli_path(cli, cli_without_slash(words[0]), &path));
+    RETURN_IF_FAILED(cli_connect(cli, false));
+    struct show_state l = {.cli = cli, .path = words[0]};
+    query.what = HF__QUERY__WHAT__SHOW;
+    query.path = pack_binary(bytes_str(path));
+    query.with_text = true;
+    int status = cli_query(cli, &query, on_show, &l);
+    int code = status == 0 ? l.code : cli_fail_status(cli, status, "show", NULL);
+    if (l.is_directory)
+        show_tree_lock(cli, query, path);
     return code;
 }
 
@@ -417,24 +413,20 @@ int cli_ls(struct cli *cli, const struct cli_options *options, int n, char **wor
     static const char *const terminal_heading[] = {
         "PATH", "MODE", "KIND", "TOKEN", "REMAINING", "WAITERS", "HOLDER", "OWNER", "NOTE"};
     struct listing l = {.json = cli->json, .on_terminal = stdout_width() > 0, .after = BUF_INIT};
-    char *prefix = NULL;
+    AUTO_FREE char *prefix = NULL;
     (void)options;
     cli->by_mount = true;
     if (n > 1)
         return cli_fail(EXIT_USAGE, "ls takes at most one prefix");
-    int code = n == 1 ? cli_path(cli, cli_without_slash(words[0]), &prefix) : EXIT_DONE;
-    if (code == EXIT_DONE)
-        code = cli_connect(cli, false);
-    if (code != EXIT_DONE) {
-        free(prefix);
-        return code;
-    }
+    if (n == 1)
+        RETURN_IF_FAILED(cli_path(cli, cli_without_slash(words[0]), &prefix));
+    RETURN_IF_FAILED(cli_connect(cli, false));
     table_init(&l.table, 9, l.on_terminal ? terminal_heading : heading);
     file_table_init(&l.files);
     l.locks = json_array();
     l.json_files = json_array();
     l.directories = json_array();
-    code = list_all(cli, prefix != NULL ? prefix : "", &l);
+    int code = list_all(cli, prefix != NULL ? prefix : "", &l);
     if (code == EXIT_DONE && cli->json)
         code = print_json(json_pack("{s:O, s:O, s:O}", "locks", l.locks, "files", l.json_files,
                                     "directories", l.directories));
@@ -446,6 +438,5 @@ int cli_ls(struct cli *cli, const struct cli_options *options, int n, char **wor
     table_deinit(&l.table);
     table_deinit(&l.files);
     buf_deinit(&l.after);
-    free(prefix);
     return code;
 }

@@ -62,23 +62,20 @@ static int classify(const struct run *r, const char *word, bool *ret_is_name)
         return EXIT_DONE;
     if (!is_path && (r->cli->cluster_given || cli_mount_given(r->cli)))
         return check_cluster_of_name(r->cli, word);
-    int code = place_probe(word, r->opt->tree, &on_mount);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(place_probe(word, r->opt->tree, &on_mount));
     if (r->cli->cluster_given || (is_path && !on_mount))
         return fail_path_with_cluster(word, on_mount);
     *ret_is_name = !on_mount;
-    char *missing = on_mount ? NULL : missing_mount_find(word, r->cli->mount);
+    AUTO_FREE char *missing = on_mount ? NULL : missing_mount_find(word, r->cli->mount);
     if (missing != NULL)
-        code = cli_fail(
+        return cli_fail(
             EXIT_NOT_HOLDFAST,
             "%s could be a file in %s, which is not on a Holdfast mount that this user "
             "can access; mount the file system, or pass --cluster or --mount to lock the name",
             word, missing);
     else if (!on_mount)
-        code = check_cluster_of_name(r->cli, word);
-    free(missing);
-    return code;
+        RETURN_IF_FAILED(check_cluster_of_name(r->cli, word));
+    return EXIT_DONE;
 }
 
 /* Set r->by_name.  Return: EXIT_DONE, or another exit code after printing an error. */
@@ -86,9 +83,7 @@ static int classify_all(struct run *r)
 {
     for (unsigned i = 0; i < r->n_words; i++) {
         bool is_name = false;
-        int code = classify(r, r->words[i], &is_name);
-        if (code != EXIT_DONE)
-            return code;
+        RETURN_IF_FAILED(classify(r, r->words[i], &is_name));
         if (i > 0 && is_name != r->by_name)
             return cli_fail(EXIT_USAGE,
                             "%s is a lock name, but %s is a path on a mount; use only names or "
@@ -104,9 +99,7 @@ static int resolve_path(struct run *r, unsigned i, dev_t *first_device)
 {
     struct place *p = &r->places[i];
     struct stat st;
-    int code = place_find(r->words[i], r->opt->tree, p);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(place_find(r->words[i], r->opt->tree, p));
     if (place_stat(p->root, &st) < 0)
         return cli_fail_mount(p->root);
     if (i == 0)
@@ -140,20 +133,19 @@ int run_resolve_arguments(struct run *r)
 {
     dev_t first_device = 0;
     char *paths[LOCK_POOL_MAX];
-    int code = classify_all(r);
-    for (unsigned i = 0; i < r->n_words && code == EXIT_DONE; i++) {
-        code = r->by_name ? place_of_name(r->words[i], r->opt->tree, &r->places[i])
-                          : resolve_path(r, i, &first_device);
+    RETURN_IF_FAILED(classify_all(r));
+    for (unsigned i = 0; i < r->n_words; i++) {
+        RETURN_IF_FAILED(r->by_name ? place_of_name(r->words[i], r->opt->tree, &r->places[i])
+                                    : resolve_path(r, i, &first_device));
         paths[i] = r->places[i].path;
-        if (code == EXIT_DONE)
-            code = cli_check_overlap(r->words, paths, i, cli_n_needed(r->lock, r->n_words) > 1,
-                                     r->by_name || r->lock->any);
+        RETURN_IF_FAILED(cli_check_overlap(
+            r->words, paths, i, cli_n_needed(r->lock, r->n_words) > 1, r->by_name || r->lock->any));
     }
-    for (unsigned i = 0; i < r->n_words && code == EXIT_DONE && r->lock->any; i++)
-        code = cli_check_pattern(r->words[i], r->by_name);
+    for (unsigned i = 0; i < r->n_words && r->lock->any; i++)
+        RETURN_IF_FAILED(cli_check_pattern(r->words[i], r->by_name));
     r->cli->by_mount = true;
-    if (code != EXIT_DONE || r->by_name)
-        return code;
+    if (r->by_name)
+        return EXIT_DONE;
     warn_if_ambiguous(r);
     free(r->cli->cluster);
     r->cli->cluster = xstrdup(r->places[0].cluster);

@@ -324,30 +324,23 @@ static bool is_cwd_within(const char *directory)
 
 int place_find(const char *argument, bool tree, struct place *ret)
 {
-    struct place p = {0};
+    AUTO(place_deinit) struct place p = {0};
     if (argument[0] == '\0')
         return cli_fail(EXIT_USAGE, "the path is empty");
-    char *file = tree ? file_of_tree(argument) : xstrdup(argument);
-    int code = search(argument, file, true, &p);
-    free(file);
-    assert(code != EXIT_DONE || p.path != NULL);
-    if (code == EXIT_DONE && tree && !is_file_of_tree(p.path))
-        code = fail_elsewhere(argument, 0);
-    if (code == EXIT_DONE && p.path[p.above] == '\0')
-        code = cli_fail(EXIT_USAGE, "%s is the mount point, which cannot be locked", argument);
-    if (code == EXIT_DONE && strcmp(p.path, LOCK_COMPONENT_RESERVED) == 0)
-        code =
-            cli_fail(EXIT_USAGE, "%s: cannot lock a whole mount; lock a directory in it", argument);
-    if (code == EXIT_DONE)
-        code = check_name(argument, p.path, tree);
-    if (code == EXIT_DONE) {
-        p.creates_parents = !tree && !place_has_path_syntax(argument) && is_cwd_within(p.root);
-        code = check_access(argument, &p);
-    }
-    if (code != EXIT_DONE) {
-        place_deinit(&p);
-        return code;
-    }
+    AUTO_FREE char *file = tree ? file_of_tree(argument) : xstrdup(argument);
+    RETURN_IF_FAILED(search(argument, file, true, &p));
+    assert(p.path != NULL);
+    if (tree && !is_file_of_tree(p.path))
+        return fail_elsewhere(argument, 0);
+    if (p.path[p.above] == '\0')
+        return cli_fail(EXIT_USAGE, "%s is the mount point, which cannot be locked", argument);
+    if (strcmp(p.path, LOCK_COMPONENT_RESERVED) == 0)
+        return cli_fail(EXIT_USAGE, "%s: cannot lock a whole mount; lock a directory in it",
+                        argument);
+    RETURN_IF_FAILED(check_name(argument, p.path, tree));
+    p.creates_parents = !tree && !place_has_path_syntax(argument) && is_cwd_within(p.root);
+    RETURN_IF_FAILED(check_access(argument, &p));
     *ret = p;
+    p = (struct place){0};
     return EXIT_DONE;
 }

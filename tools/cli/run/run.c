@@ -447,9 +447,7 @@ static int check_usage(const struct cli_options *options, int n, char **words)
 
 int cli_run_command(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
-    int code = check_usage(options, n, words);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(check_usage(options, n, words));
     struct run r = {.cli = cli,
                     .lock = &options->lock,
                     .opt = &options->run,
@@ -459,7 +457,7 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
     const struct child_callbacks callbacks = {on_signal, on_continue, &r, run_keep_locks};
     TAILQ_INIT(&r.requests);
     cli_wait_begin(r.lock->wait_ms);
-    code = run_resolve_arguments(&r);
+    int code = run_resolve_arguments(&r);
     if (code == EXIT_DONE)
         code = check_pgoptions(&r);
     int error =

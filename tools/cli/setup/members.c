@@ -279,9 +279,8 @@ static int parse_address(const char *word, char out[300])
 /* Parse "ID=RAFTHOST:PORT,CLIENTHOST:PORT", or those three values as separate arguments. */
 static int parse_member(int n, char **words, struct member *ret_member)
 {
-    char *copy = xstrdup(words[0]);
+    AUTO_FREE char *copy = xstrdup(words[0]);
     char *raft = NULL, *client = NULL, *equals = strchr(copy, '=');
-    int code = EXIT_DONE;
     if (n == 1 && equals != NULL) {
         *equals = '\0';
         raft = equals + 1;
@@ -293,15 +292,10 @@ static int parse_member(int n, char **words, struct member *ret_member)
         client = words[2];
     }
     if (raft == NULL || client == NULL)
-        code = cli_fail(EXIT_USAGE, "invalid member: expected ID=RAFTHOST:PORT,CLIENTHOST:PORT");
-    if (code == EXIT_DONE)
-        code = parse_id(copy, &ret_member->id);
-    if (code == EXIT_DONE)
-        code = parse_address(raft, ret_member->raft);
-    if (code == EXIT_DONE)
-        code = parse_address(client, ret_member->client);
-    free(copy);
-    return code;
+        return cli_fail(EXIT_USAGE, "invalid member: expected ID=RAFTHOST:PORT,CLIENTHOST:PORT");
+    RETURN_IF_FAILED(parse_id(copy, &ret_member->id));
+    RETURN_IF_FAILED(parse_address(raft, ret_member->raft));
+    return parse_address(client, ret_member->client);
 }
 
 /* ---- The subcommands ------------------------------------------------------------------------- */
@@ -379,9 +373,7 @@ static int remove_node(struct cli *cli, uint64_t id)
     if (has_list && find(&all, id).role == -1)
         return remove_unknown_node(cli, id);
     if (has_list && all.leader_id == id && all.n > 1) {
-        int code = members_transfer_leader(cli, 0);
-        if (code != EXIT_DONE)
-            return code;
+        RETURN_IF_FAILED(members_transfer_leader(cli, 0));
         cli_sleep(cli, SETTLE_MS); /* Let the old leader learn of the new one. */
     }
     return change_node(cli, HF__ADMIN__WHAT__MEMBER_REMOVE, id, "member remove");
@@ -442,26 +434,23 @@ static int replace_in_place(struct cli *cli, uint64_t old_id, const struct membe
                         "member replace: node %" PRIu64
                         " is still running at the new node's address: stop it first",
                         old_id);
-    int code = cli_need_node(cli, "member replace", fresh->id, fresh->client);
-    if (code == EXIT_DONE)
-        code = remove_node(cli, old_id);
-    if (code == EXIT_DONE)
-        code = members_add(cli, fresh);
-    return code == EXIT_DONE ? members_promote(cli, fresh->id) : code;
+    RETURN_IF_FAILED(cli_need_node(cli, "member replace", fresh->id, fresh->client));
+    RETURN_IF_FAILED(remove_node(cli, old_id));
+    RETURN_IF_FAILED(members_add(cli, fresh));
+    return members_promote(cli, fresh->id);
 }
 
 /* Add a node, and remove it again if the leader cannot reach it. */
 static int add_reachable(struct cli *cli, const struct member *fresh)
 {
-    int code = members_add(cli, fresh);
-    if (code != EXIT_DONE || wait_until_heard(cli, fresh->id, HEARD_TRIES))
-        return code;
-    code = remove_node(cli, fresh->id);
-    return code != EXIT_DONE ? code
-                             : cli_fail(EXIT_REFUSED,
-                                        "member replace: the leader cannot reach node %" PRIu64
-                                        " at %s: nothing was changed",
-                                        fresh->id, fresh->raft);
+    RETURN_IF_FAILED(members_add(cli, fresh));
+    if (wait_until_heard(cli, fresh->id, HEARD_TRIES))
+        return EXIT_DONE;
+    RETURN_IF_FAILED(remove_node(cli, fresh->id));
+    return cli_fail(EXIT_REFUSED,
+                    "member replace: the leader cannot reach node %" PRIu64
+                    " at %s: nothing was changed",
+                    fresh->id, fresh->raft);
 }
 
 /* Replace a node with a new one.
@@ -483,40 +472,36 @@ static int replace_node(struct cli *cli, uint64_t old_id, const struct member *f
                         "member replace: node %" PRIu64 " is not a member of the cluster", old_id);
     if (old.role == HF__MEMBER__ROLE__VOTER && !added && strcmp(old.raft, fresh->raft) == 0)
         return replace_in_place(cli, old_id, fresh);
-    int code = cli_need_node(cli, "member replace", fresh->id, fresh->client);
-    if (code != EXIT_DONE)
-        return code;
-    code = added ? EXIT_DONE : add_reachable(cli, fresh);
-    bool dead = code == EXIT_DONE && old.role != -1 && is_dead(cli, old_id);
-    if (code == EXIT_DONE && dead)
-        code = remove_node(cli, old_id);
-    if (code == EXIT_DONE && (old.role == -1 || old.role == HF__MEMBER__ROLE__VOTER))
-        code = members_promote(cli, fresh->id);
-    if (code == EXIT_DONE && old.role != -1 && !dead)
-        code = remove_node(cli, old_id);
-    return code;
+    RETURN_IF_FAILED(cli_need_node(cli, "member replace", fresh->id, fresh->client));
+    if (!added)
+        RETURN_IF_FAILED(add_reachable(cli, fresh));
+    bool dead = old.role != -1 && is_dead(cli, old_id);
+    if (dead)
+        RETURN_IF_FAILED(remove_node(cli, old_id));
+    if (old.role == -1 || old.role == HF__MEMBER__ROLE__VOTER)
+        RETURN_IF_FAILED(members_promote(cli, fresh->id));
+    if (old.role != -1 && !dead)
+        RETURN_IF_FAILED(remove_node(cli, old_id));
+    return EXIT_DONE;
 }
 
 /* Remove a node, or replace it if `fresh` is not NULL, and list the other identities of its host. */
 static int retire_node(struct cli *cli, uint64_t id, const struct member *fresh)
 {
-    char *advice = cert_revoke_advice(cli, id);
-    int code = fresh != NULL ? replace_node(cli, id, fresh) : remove_node(cli, id);
-    if (code == EXIT_DONE && advice != NULL)
+    AUTO_FREE char *advice = cert_revoke_advice(cli, id);
+    RETURN_IF_FAILED(fresh != NULL ? replace_node(cli, id, fresh) : remove_node(cli, id));
+    if (advice != NULL)
         (void)fputs(advice, cli->json ? stderr : stdout);
-    if (code == EXIT_DONE) {
-        revocations_sync(NULL);
-        uv_update_time(&cli->loop);
-        cli_restart_timeout(cli);
-    }
-    free(advice);
-    return code;
+    revocations_sync(NULL);
+    uv_update_time(&cli->loop);
+    cli_restart_timeout(cli);
+    return EXIT_DONE;
 }
 
 static int connect_to_quorum(struct cli *cli, const char *what)
 {
-    int code = cli_connect(cli, false);
-    return code == EXIT_DONE ? cli_need_quorum(cli, what) : code;
+    RETURN_IF_FAILED(cli_connect(cli, false));
+    return cli_need_quorum(cli, what);
 }
 
 static int do_replace(struct cli *cli, int n, char **words)
@@ -526,16 +511,14 @@ static int do_replace(struct cli *cli, int n, char **words)
     if (n != 2 && n != 4)
         return cli_fail(EXIT_USAGE,
                         "usage: holdfast member replace OLDID NEWID=RAFTHOST:PORT,CLIENTHOST:PORT");
-    int code = parse_id(words[0], &old_id);
-    if (code == EXIT_DONE)
-        code = parse_member(n - 1, words + 1, &fresh);
-    if (code == EXIT_DONE && fresh.id == old_id)
-        code = cli_fail(
+    RETURN_IF_FAILED(parse_id(words[0], &old_id));
+    RETURN_IF_FAILED(parse_member(n - 1, words + 1, &fresh));
+    if (fresh.id == old_id)
+        return cli_fail(
             EXIT_USAGE,
             "the new node needs a new id: %" PRIu64 " belongs to the node being replaced", old_id);
-    if (code == EXIT_DONE)
-        code = connect_to_quorum(cli, "member replace");
-    return code == EXIT_DONE ? retire_node(cli, old_id, &fresh) : code;
+    RETURN_IF_FAILED(connect_to_quorum(cli, "member replace"));
+    return retire_node(cli, old_id, &fresh);
 }
 
 static int do_add(struct cli *cli, int n, char **words)
@@ -543,14 +526,11 @@ static int do_add(struct cli *cli, int n, char **words)
     struct member fresh = {0};
     if (n != 1 && n != 3)
         return cli_fail(EXIT_USAGE, "usage: holdfast member add ID=RAFTHOST:PORT,CLIENTHOST:PORT");
-    int code = parse_member(n, words, &fresh);
-    if (code == EXIT_DONE)
-        code = connect_to_quorum(cli, "member add");
-    if (code == EXIT_DONE)
-        code = members_add(cli, &fresh);
-    if (code == EXIT_DONE)
-        warn_if_silent(cli, &fresh, "if the node is not running, start it with 'holdfastd --join'");
-    return code;
+    RETURN_IF_FAILED(parse_member(n, words, &fresh));
+    RETURN_IF_FAILED(connect_to_quorum(cli, "member add"));
+    RETURN_IF_FAILED(members_add(cli, &fresh));
+    warn_if_silent(cli, &fresh, "if the node is not running, start it with 'holdfastd --join'");
+    return EXIT_DONE;
 }
 
 /* Change a node's addresses.  The node may be restarted with them before or after this command. */
@@ -559,15 +539,11 @@ static int do_move(struct cli *cli, int n, char **words)
     struct member moved = {0};
     if (n != 1 && n != 3)
         return cli_fail(EXIT_USAGE, "usage: holdfast member move ID=RAFTHOST:PORT,CLIENTHOST:PORT");
-    int code = parse_member(n, words, &moved);
-    if (code == EXIT_DONE)
-        code = connect_to_quorum(cli, "member move");
-    if (code == EXIT_DONE)
-        code = change_addresses(cli, HF__ADMIN__WHAT__MEMBER_MOVE, &moved);
-    if (code == EXIT_DONE)
-        warn_if_silent(cli, &moved,
-                       "restart the node with the new addresses in its --member option");
-    return code;
+    RETURN_IF_FAILED(parse_member(n, words, &moved));
+    RETURN_IF_FAILED(connect_to_quorum(cli, "member move"));
+    RETURN_IF_FAILED(change_addresses(cli, HF__ADMIN__WHAT__MEMBER_MOVE, &moved));
+    warn_if_silent(cli, &moved, "restart the node with the new addresses in its --member option");
+    return EXIT_DONE;
 }
 
 static int do_one(struct cli *cli, const char *verb, int n, char **words)
@@ -577,11 +553,8 @@ static int do_one(struct cli *cli, const char *verb, int n, char **words)
         return cli_fail(EXIT_USAGE, "member %s takes a node's id", verb);
     char what[32];
     (void)snprintf(what, sizeof what, "member %s", verb);
-    int code = parse_id(words[0], &id);
-    if (code == EXIT_DONE)
-        code = connect_to_quorum(cli, what);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(parse_id(words[0], &id));
+    RETURN_IF_FAILED(connect_to_quorum(cli, what));
     if (strcmp(verb, "promote") == 0)
         return members_promote(cli, id);
     if (strcmp(verb, "demote") == 0)
@@ -607,7 +580,6 @@ static void warn_if_two_voters(struct cli *cli)
 
 int cli_member(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
-    int code;
     (void)options;
     if (n == 0)
         return cli_fail(
@@ -619,26 +591,26 @@ int cli_member(struct cli *cli, const struct cli_options *options, int n, char *
     if (strcmp(verb, "list") == 0 && n == 1) {
         if (!cli->timeout_given)
             cli->timeout_ms = 10000;
-        code = connect_to_quorum(cli, "member list");
-        return code == EXIT_DONE ? print_members(cli) : code;
+        RETURN_IF_FAILED(connect_to_quorum(cli, "member list"));
+        return print_members(cli);
     }
     if (strcmp(verb, "add") == 0)
-        code = do_add(cli, n - 1, words + 1);
+        RETURN_IF_FAILED(do_add(cli, n - 1, words + 1));
     else if (strcmp(verb, "move") == 0)
-        code = do_move(cli, n - 1, words + 1);
+        RETURN_IF_FAILED(do_move(cli, n - 1, words + 1));
     else if (strcmp(verb, "replace") == 0)
-        code = do_replace(cli, n - 1, words + 1);
+        RETURN_IF_FAILED(do_replace(cli, n - 1, words + 1));
     else if (strcmp(verb, "promote") == 0 || strcmp(verb, "demote") == 0 ||
              strcmp(verb, "remove") == 0)
-        code = do_one(cli, verb, n - 1, words + 1);
+        RETURN_IF_FAILED(do_one(cli, verb, n - 1, words + 1));
     else
         return cli_fail(EXIT_USAGE,
                         "unknown command 'member %s': the verbs are list, check, add, promote, "
                         "demote, remove, replace, move",
                         verb);
-    if (code == EXIT_DONE && !cli->json)
+    if (!cli->json)
         warn_if_two_voters(cli);
-    return code == EXIT_DONE && cli->json ? print_members(cli) : code;
+    return cli->json ? print_members(cli) : EXIT_DONE;
 }
 
 int cli_leader(struct cli *cli, const struct cli_options *options, int n, char **words)
@@ -649,10 +621,9 @@ int cli_leader(struct cli *cli, const struct cli_options *options, int n, char *
         return cli_fail(EXIT_USAGE, "usage: holdfast leader transfer [ID]");
     if (n == 2 && text_number(words[1], &id) < 0)
         return cli_fail(EXIT_USAGE, "invalid node id '%s'", words[1]);
-    int code = connect_to_quorum(cli, "leader transfer");
-    if (code == EXIT_DONE)
-        code = members_transfer_leader(cli, id);
-    if (code != EXIT_DONE || !cli->json)
-        return code;
+    RETURN_IF_FAILED(connect_to_quorum(cli, "leader transfer"));
+    RETURN_IF_FAILED(members_transfer_leader(cli, id));
+    if (!cli->json)
+        return EXIT_DONE;
     return print_json(json_pack("{s:I, s:b}", "to", (json_int_t)id, "transferred", 1));
 }

@@ -272,9 +272,7 @@ struct nodes_report *query_nodes_at(struct cli *cli, const char *addresses)
 int query_nodes_all(struct cli *cli, const char *what, struct nodes_report **ret_survey)
 {
     Hf__Query query = HF__QUERY__INIT;
-    int code = cli_connect(cli, false);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(cli_connect(cli, false));
     struct nodes_report *s = xcalloc(1, sizeof *s);
     query.what = HF__QUERY__WHAT__MEMBERS;
     uint64_t end = cli->end_mono_ns;

@@ -48,15 +48,14 @@ int cli_cert_verb(struct cli *cli, const struct cli_options *options, int n, cha
         return cli_fail(EXIT_USAGE, "cert renew --watch cannot be used with --force or --json");
     if (is_rotate)
         cli->tls_dir = NULL; /* Rotation always uses the node's certificate. */
-    int code = cli->tls_dir == NULL ? host_need_root("cert") : EXIT_DONE;
-    if (code != EXIT_DONE)
-        return code;
+    if (cli->tls_dir == NULL)
+        RETURN_IF_FAILED(host_need_root("cert"));
     if (is_revoke) {
-        code =
-            n == 1 ? cert_revoke_unseen(cli, opt) : cert_revoke(cli, opt->force, n - 1, words + 1);
-        if (code == EXIT_DONE && !opt->dry_run)
+        RETURN_IF_FAILED(n == 1 ? cert_revoke_unseen(cli, opt)
+                                : cert_revoke(cli, opt->force, n - 1, words + 1));
+        if (!opt->dry_run)
             revocations_sync(NULL);
-        return code;
+        return EXIT_DONE;
     }
     return is_rotate                   ? cert_rotate(cli, opt)
            : strcmp(verb, "list") == 0 ? cert_list(cli)
@@ -91,8 +90,9 @@ static int check_mistyped_verb(const char *word, bool has_names)
 
 int cli_cert_command(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
-    int code = n > 0 ? check_mistyped_verb(words[0], n > 1) : EXIT_DONE;
-    if (code == EXIT_DONE && n > 1 && !options->admin.force)
-        code = check_new_ca(words[0]);
-    return code == EXIT_DONE ? cli_cert(cli, options, n, words) : code;
+    if (n > 0)
+        RETURN_IF_FAILED(check_mistyped_verb(words[0], n > 1));
+    if (n > 1 && !options->admin.force)
+        RETURN_IF_FAILED(check_new_ca(words[0]));
+    return cli_cert(cli, options, n, words);
 }

@@ -137,13 +137,10 @@ int cert_write_trust(const char *dir, const char *trust)
     if (certificate_parse(trust, &ca) < 0)
         return cli_fail(EXIT_UNAVAILABLE, "cannot update %s/ca.crt: the node sent no valid CA",
                         dir);
-    char *old = cert_read(dir, "ca.crt"), *bundle = certificate_bundle_merge(trust, old);
-    int code = prune_crls(dir, bundle);
-    if (code == EXIT_DONE)
-        code = cert_write(dir, "ca.crt", bundle, 0644);
-    free(bundle);
-    free(old);
-    return code;
+    AUTO_FREE char *old = cert_read(dir, "ca.crt");
+    AUTO_FREE char *bundle = certificate_bundle_merge(trust, old);
+    RETURN_IF_FAILED(prune_crls(dir, bundle));
+    return cert_write(dir, "ca.crt", bundle, 0644);
 }
 
 json_t *cert_authority_read(void)
@@ -155,30 +152,25 @@ json_t *cert_authority_read(void)
 static int write_ca_dir(const json_t *authority)
 {
     const char *key = cert_string(authority, "key");
-    char *old_key = cert_read(HOST_CA_DIR, "ca.key"), *old_crt = cert_read(HOST_CA_DIR, "ca.crt");
+    AUTO_FREE char *old_key = cert_read(HOST_CA_DIR, "ca.key");
+    AUTO_FREE char *old_crt = cert_read(HOST_CA_DIR, "ca.crt");
     bool replaces = old_key != NULL && old_crt != NULL && strcmp(old_key, key) != 0;
-    int code = host_make_dir(HOST_CA_DIR, 0700);
-    if (code == EXIT_DONE && replaces)
-        code = cert_write(HOST_CA_DIR, "previous.key", old_key, 0600);
-    if (code == EXIT_DONE && replaces)
-        code = cert_write(HOST_CA_DIR, "previous.crt", old_crt, 0644);
-    if (code == EXIT_DONE && replaces) { /* A join token pins the CA that signs. */
-        char *dir = admission_invitations(HOST_CA_DIR);
+    RETURN_IF_FAILED(host_make_dir(HOST_CA_DIR, 0700));
+    if (replaces) {
+        RETURN_IF_FAILED(cert_write(HOST_CA_DIR, "previous.key", old_key, 0600));
+        RETURN_IF_FAILED(cert_write(HOST_CA_DIR, "previous.crt", old_crt, 0644));
+        /* A join token pins the CA that signs. */
+        AUTO_FREE char *dir = admission_invitations(HOST_CA_DIR);
         invitation_remove_all(dir, cert_now_s());
-        free(dir);
     }
-    if (code == EXIT_DONE)
-        code = cert_write(HOST_CA_DIR, "ca.key", key, 0600);
-    if (code == EXIT_DONE)
-        code = cert_write(HOST_CA_DIR, "ca.crt", cert_string(authority, "trust"), 0644);
-    if (code == EXIT_DONE && cert_integer(authority, "lifetime_s") > 0) {
-        char *text = xasprintf("%lld\n", (long long)cert_integer(authority, "lifetime_s"));
-        code = cert_write(HOST_CA_DIR, CA_LIFETIME_FILE, text, 0644);
-        free(text);
+    RETURN_IF_FAILED(cert_write(HOST_CA_DIR, "ca.key", key, 0600));
+    RETURN_IF_FAILED(cert_write(HOST_CA_DIR, "ca.crt", cert_string(authority, "trust"), 0644));
+    if (cert_integer(authority, "lifetime_s") > 0) {
+        AUTO_FREE char *text =
+            xasprintf("%lld\n", (long long)cert_integer(authority, "lifetime_s"));
+        RETURN_IF_FAILED(cert_write(HOST_CA_DIR, CA_LIFETIME_FILE, text, 0644));
     }
-    free(old_crt);
-    free(old_key);
-    return code;
+    return EXIT_DONE;
 }
 
 int cert_authority_write(const json_t *authority)

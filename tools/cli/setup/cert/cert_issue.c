@@ -133,26 +133,20 @@ static int issue(const struct cli *cli,
 
 int cli_cert(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
-    char *message = NULL;
+    AUTO_FREE char *message = NULL;
     int code = EXIT_DONE;
     if (n < 2)
         return cli_fail(EXIT_USAGE, "cert needs a directory and certificate names: holdfast cert "
                                     "DIR node/1 node/2 node/3 mount/HOST client/ME");
     /* Validate all names before writing anything. */
-    for (int i = 1; i < n && code == EXIT_DONE; i++) {
+    for (int i = 1; i < n; i++) {
         struct cert_spec cert_spec = {0};
-        code = parse(words[i], &cert_spec);
-        if (code == EXIT_DONE)
-            free(cert_spec.text);
+        RETURN_IF_FAILED(parse(words[i], &cert_spec));
+        free(cert_spec.text);
     }
-    if (code != EXIT_DONE)
-        return code;
     int rv = ca_create(words[0], CA_ROOT_DAYS, &message);
-    if (rv < 0) {
-        code = cli_fail(EXIT_CANT_WRITE, "%s", message);
-        free(message);
-        return code;
-    }
+    if (rv < 0)
+        return cli_fail(EXIT_CANT_WRITE, "%s", message);
     if (rv > 0 && !cli->json)
         (void)printf("made %s/ca.crt and %s/ca.key (keep the key away from the nodes)\n", words[0],
                      words[0]);

@@ -12,18 +12,15 @@ int cert_record_one(const char *pem)
     struct certificate crt, old;
     if (certificate_parse(pem, &crt) < 0 || crt.identity.kind == IDENTITY_NONE)
         return EXIT_DONE;
-    char *dir = cert_record_dir(&crt.identity), *key = xasprintf("%s/tls.key", dir);
-    char *old_pem = cert_read(dir, "tls.crt");
+    AUTO_FREE char *dir = cert_record_dir(&crt.identity);
+    AUTO_FREE char *key = xasprintf("%s/tls.key", dir);
+    AUTO_FREE char *old_pem = cert_read(dir, "tls.crt");
     (void)certificate_parse(old_pem, &old); /* It is zeroed on failure. */
-    int code = host_make_dir(dir, 0755);
+    RETURN_IF_FAILED(host_make_dir(dir, 0755));
     /* A directory with a key was issued by `holdfast cert DIR` and belongs to the administrator. */
-    if (code == EXIT_DONE && access(key, F_OK) < 0 &&
-        crt.expires_s - crt.lifetime_s >= old.expires_s - old.lifetime_s)
-        code = cert_write(dir, "tls.crt", pem, 0644);
-    free(old_pem);
-    free(key);
-    free(dir);
-    return code;
+    if (access(key, F_OK) < 0 && crt.expires_s - crt.lifetime_s >= old.expires_s - old.lifetime_s)
+        RETURN_IF_FAILED(cert_write(dir, "tls.crt", pem, 0644));
+    return EXIT_DONE;
 }
 
 int cert_record(json_t *responses)

@@ -75,23 +75,22 @@ static int retire_authority(const json_t *response)
 int cert_rejoin_install(const json_t *response)
 {
     const char *dirs[CERT_DIRS_MAX];
-    int code =
-        json_is_true(json_object_get(response, "moves")) ? retire_authority(response) : EXIT_DONE;
+    if (json_is_true(json_object_get(response, "moves")))
+        RETURN_IF_FAILED(retire_authority(response));
     unsigned n = cert_dirs(&(struct cli){0}, dirs);
-    for (unsigned i = 0; i < n && code == EXIT_DONE; i++) {
+    for (unsigned i = 0; i < n; i++) {
         const char *pem = cert_string(json_object_get(response, "certificates"), dirs[i]);
         const char *why = cert_string(json_object_get(response, "skipped"), dirs[i]);
         if (why[0] != '\0')
             (void)cli_fail(EXIT_DONE, "warning: cannot renew the certificate in %s: %s", dirs[i],
                            why);
-        if (pem[0] != '\0')
-            code = cert_write_trust(dirs[i], cert_string(response, "trust"));
-        if (pem[0] != '\0' && code == EXIT_DONE)
-            code = reset_state(dirs[i], response);
-        if (pem[0] != '\0' && code == EXIT_DONE)
-            code = cert_write(dirs[i], "tls.crt", pem, 0644);
+        if (pem[0] != '\0') {
+            RETURN_IF_FAILED(cert_write_trust(dirs[i], cert_string(response, "trust")));
+            RETURN_IF_FAILED(reset_state(dirs[i], response));
+            RETURN_IF_FAILED(cert_write(dirs[i], "tls.crt", pem, 0644));
+        }
     }
-    return code;
+    return EXIT_DONE;
 }
 
 /* ---- The inviting host ----------------------------------------------------------------------- */

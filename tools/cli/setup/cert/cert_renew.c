@@ -88,14 +88,11 @@ static int install(struct renewal_job *j, const char *pem)
     char when[32];
     if (certificate_parse(pem, &crt) < 0 || strcmp(crt.key, j->crt.key) != 0)
         return fail_job(j, EXIT_REFUSED, "the CA did not return a certificate for this key");
-    char *trust = cert_read(j->client.dir, "ca.crt");
+    AUTO_FREE char *trust = cert_read(j->client.dir, "ca.crt");
     bool is_trusted = j->pass->locally || certificate_issuer(pem, trust) >= 0;
-    free(trust);
     if (!is_trusted)
         return fail_job(j, EXIT_UNAVAILABLE, "the node signed with an unknown CA: retry later");
-    int code = cert_write(j->client.dir, "tls.crt", pem, 0644);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(cert_write(j->client.dir, "tls.crt", pem, 0644));
     j->changed = true;
     if (j->pass->renewed != NULL)
         (void)json_array_append_new(j->pass->renewed, json_string(j->client.dir));
@@ -185,12 +182,13 @@ static int update_from(struct renewal_job *j, const char *address, const json_t 
     if (issuer < 0)
         return j->pass->now ? fail_job(j, EXIT_REFUSED, "the cluster's CA did not issue it")
                             : EXIT_DONE;
-    int code = is_own_node(j) ? fetch_authority(j, address, generation) : EXIT_DONE;
-    if (code == EXIT_DONE)
-        code = adopt(j, response);
-    if (code == EXIT_DONE && (is_due(j) || issuer > 0))
-        code = issuer == 0 && must_sign_here(j, response) ? renew_locally(j) : renew_at(j, address);
-    return code;
+    if (is_own_node(j))
+        RETURN_IF_FAILED(fetch_authority(j, address, generation));
+    RETURN_IF_FAILED(adopt(j, response));
+    if (is_due(j) || issuer > 0)
+        RETURN_IF_FAILED(issuer == 0 && must_sign_here(j, response) ? renew_locally(j)
+                                                                    : renew_at(j, address));
+    return EXIT_DONE;
 }
 
 static int renew_remotely(struct renewal_job *j)

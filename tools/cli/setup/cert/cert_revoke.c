@@ -122,7 +122,6 @@ static int revoke_own_key(const struct cli *cli, const struct cert_inventory *v,
 int cert_revoke(struct cli *cli, bool force, int n, char **names)
 {
     const char *dirs[CERT_DIRS_MAX], *own = NULL;
-    struct cert_inventory v;
     for (int i = 0; i < n; i++)
         if (parse_name(names[i], &(struct identity){0}) < 0)
             return cli_fail(EXIT_USAGE,
@@ -134,35 +133,35 @@ int cert_revoke(struct cli *cli, bool force, int n, char **names)
                         "cannot revoke %s: this host has no certificates in /etc/holdfast; specify "
                         "an administrator's directory with --tls",
                         names[0]);
+    AUTO(cert_inventory_deinit) struct cert_inventory v = {0};
     cert_inventory_init(&v, cli, dirs[0]);
-    int code = v.status == 0 ? EXIT_DONE : cert_inventory_fail(&v, v.status, "revoke", names[0]);
-    for (int i = 0; i < n && code == EXIT_DONE; i++)
-        code = check_name(&v, names[i], force);
-    json_t *revoked = json_array();
+    if (v.status != 0)
+        return cert_inventory_fail(&v, v.status, "revoke", names[0]);
+    for (int i = 0; i < n; i++)
+        RETURN_IF_FAILED(check_name(&v, names[i], force));
+    json_auto_t *revoked = json_array();
     bool has_host = false;
     unsigned n_own = 0;
-    for (int i = 0; i < n && code == EXIT_DONE; i++) {
+    for (int i = 0; i < n; i++) {
         (void)json_array_append_new(revoked, json_string(names[i]));
         has_host |= strncmp(names[i], "client/", strlen("client/")) != 0;
         if (!is_caller(&v, names[i])) {
-            code = revoke_name(cli, &v, names[i]);
+            RETURN_IF_FAILED(revoke_name(cli, &v, names[i]));
             continue;
         }
         own = names[i]; /* It comes last, because its revocation closes the connection. */
         n_own++;
-        code = revoke_other_keys(&v, own);
+        RETURN_IF_FAILED(revoke_other_keys(&v, own));
     }
-    if (code == EXIT_DONE && own != NULL)
-        code = n_own == 1 ? revoke_name(cli, &v, own) : revoke_own_key(cli, &v, dirs[0]);
-    if (code == EXIT_DONE && cli->json)
-        code = print_json(json_pack("{s:O}", "revoked", revoked));
-    else if (code == EXIT_DONE && has_host && access(HOST_CA_DIR, F_OK) == 0)
+    if (own != NULL)
+        RETURN_IF_FAILED(n_own == 1 ? revoke_name(cli, &v, own) : revoke_own_key(cli, &v, dirs[0]));
+    if (cli->json)
+        return print_json(json_pack("{s:O}", "revoked", revoked));
+    if (has_host && access(HOST_CA_DIR, F_OK) == 0)
         cli_report(
             "a host that has a valid join token can join again with a new key.  On each node, "
             "check 'holdfast cluster invite --list', and end such tokens with --revoke ID");
-    json_decref(revoked);
-    cert_inventory_deinit(&v);
-    return code;
+    return EXIT_DONE;
 }
 
 /* ---- The identities of a node's host --------------------------------------------------------- */

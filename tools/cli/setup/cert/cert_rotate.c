@@ -365,15 +365,15 @@ static void print_step(int step, const json_t *gateways)
 
 static int take_step(struct cli *cli, const struct cert_inventory *v, json_t *authority, bool force)
 {
-    int step = next_step(authority), code = v->status == 0 ? carry_crl(v) : EXIT_DONE;
+    int step = next_step(authority);
+    if (v->status == 0)
+        RETURN_IF_FAILED(carry_crl(v));
     bool is_exposed = step > 1 && is_new_ca_exposed(v, authority);
     if (is_exposed && step == 2)
         step = 1; /* The exposed CA has signed nothing, so another one can replace it. */
-    if (code == EXIT_DONE && step > 1 && !force)
-        code = check_hosts(v, authority);
-    if (code != EXIT_DONE)
-        return code;
-    json_t *plan = plan_of(v, authority, step);
+    if (step > 1 && !force)
+        RETURN_IF_FAILED(check_hosts(v, authority));
+    json_auto_t *plan = plan_of(v, authority, step);
     if (!cli->json) {
         print_keys("Moving to the new CA:", json_object_get(plan, "moved"));
         print_keys("Left behind (--keep NAME moves an unrecorded or excluded key; issue a --days "
@@ -384,24 +384,19 @@ static int take_step(struct cli *cli, const struct cert_inventory *v, json_t *au
         uv_sleep(RELOAD_MS);
     else
         json_set(authority, "former_nodes", former_nodes(v));
-    code = advance(authority, step);
-    if (code == EXIT_DONE) {
-        (void)cert_refresh(cli); /* The step is stored, and the service retries after a failure. */
-        (void)json_object_update_new(plan, json_pack("{s:i, s:b, s:b}", "step", step, "done",
-                                                     (int)(step == 3), "exposed",
-                                                     (int)(is_exposed && step == 3)));
-        if (cli->json)
-            code = print_json(json_incref(plan));
-        else
-            print_step(step, json_object_get(plan, "gateways"));
-        if (is_exposed && !cli->json)
-            cli_report(
-                "warning: a node was removed during the rotation and has the key of its CA%s",
-                step == 1 ? ", so the rotation has restarted with another CA"
-                          : ".  To exclude that host, take all three steps again");
-    }
-    json_decref(plan);
-    return code;
+    RETURN_IF_FAILED(advance(authority, step));
+    (void)cert_refresh(cli); /* The step is stored, and the service retries after a failure. */
+    (void)json_object_update_new(plan, json_pack("{s:i, s:b, s:b}", "step", step, "done",
+                                                 (int)(step == 3), "exposed",
+                                                 (int)(is_exposed && step == 3)));
+    if (cli->json)
+        return print_json(json_incref(plan));
+    print_step(step, json_object_get(plan, "gateways"));
+    if (is_exposed)
+        cli_report("warning: a node was removed during the rotation and has the key of its CA%s",
+                   step == 1 ? ", so the rotation has restarted with another CA"
+                             : ".  To exclude that host, take all three steps again");
+    return EXIT_DONE;
 }
 
 /* Fetch a step that another node has taken.  Only the node's own directory must succeed, because
@@ -419,28 +414,22 @@ static int catch_up(struct cli *cli)
 
 static int rotate(struct cli *cli, const struct cli_admin_options *opt, json_t *authority)
 {
-    struct cert_inventory v;
-    int code = EXIT_DONE;
     if (opt->n_keep > 0) {
+        AUTO(cert_inventory_deinit) struct cert_inventory v = {0};
         cert_inventory_init(&v, cli, HOST_NODE_TLS);
-        code = keep_keys(&v, opt);
-        cert_inventory_deinit(&v);
+        RETURN_IF_FAILED(keep_keys(&v, opt));
     }
-    if (code != EXIT_DONE)
-        return code;
+    AUTO(cert_inventory_deinit) struct cert_inventory v = {0};
     cert_inventory_init(&v, cli, HOST_NODE_TLS);
     if (v.status != 0 && v.status != -ENOTSUP && !opt->force)
-        code = cert_inventory_fail(&v, v.status, "rotate", "the CA");
-    else if (v.status != 0 && !cli->json)
+        return cert_inventory_fail(&v, v.status, "rotate", "the CA");
+    if (v.status != 0 && !cli->json)
         cli_report("warning: %s: %s",
                    v.status == -ENOTSUP ? "this rotation moves every certificate of the old CA, so "
                                           "it cannot exclude a compromised host"
                                         : "cannot check which certificates move",
                    v.registry->error);
-    if (code == EXIT_DONE)
-        code = take_step(cli, &v, authority, opt->force);
-    cert_inventory_deinit(&v);
-    return code;
+    return take_step(cli, &v, authority, opt->force);
 }
 
 int cert_rotate(struct cli *cli, const struct cli_admin_options *opt)

@@ -52,33 +52,31 @@ is_unseen(const struct cert_inventory *v, const struct cert_entry *e, json_int_t
 int cert_revoke_unseen(struct cli *cli, const struct cli_admin_options *opt)
 {
     const char *dirs[CERT_DIRS_MAX];
-    struct cert_inventory v;
     json_int_t cutoff_s = 0;
     if (cert_dirs(cli, dirs) == 0)
         return cli_fail(EXIT_REFUSED,
                         "cannot revoke " OBJECT
                         ": this host has no certificates.  Run the command on a node");
+    AUTO(cert_inventory_deinit) struct cert_inventory v = {0};
     cert_inventory_init(&v, cli, dirs[0]);
-    json_t *names = json_array();
-    int code = v.status == 0
-                   ? find_cutoff(&v, (json_int_t)((opt->unseen_ms + 999) / 1000), &cutoff_s)
-                   : cert_inventory_fail(&v, v.status, "revoke", OBJECT);
-    for (size_t i = 0; i < v.n && code == EXIT_DONE; i++) {
+    json_auto_t *names = json_array();
+    RETURN_IF_FAILED(v.status == 0
+                         ? find_cutoff(&v, (json_int_t)((opt->unseen_ms + 999) / 1000), &cutoff_s)
+                         : cert_inventory_fail(&v, v.status, "revoke", OBJECT));
+    for (size_t i = 0; i < v.n; i++) {
         const struct cert_entry *e = &v.entries[i];
         if (!is_unseen(&v, e, cutoff_s))
             continue;
         int rv = opt->dry_run ? 0 : identities_record(v.registry, "revoke", e->pem, 0);
         (void)json_array_append_new(names, json_string(e->name));
         if (rv < 0)
-            code = cert_inventory_fail(&v, rv, "revoke", e->name);
-        else if (!cli->json)
+            return cert_inventory_fail(&v, rv, "revoke", e->name);
+        if (!cli->json)
             (void)printf("%s %s\n", opt->dry_run ? "would revoke" : "revoked", e->name);
     }
-    if (code == EXIT_DONE && cli->json)
-        code = print_json(json_pack("{s:O, s:b}", "revoked", names, "dry_run", (int)opt->dry_run));
-    else if (code == EXIT_DONE && json_array_size(names) == 0)
+    if (cli->json)
+        return print_json(json_pack("{s:O, s:b}", "revoked", names, "dry_run", (int)opt->dry_run));
+    if (json_array_size(names) == 0)
         (void)printf("No mount or gateway has been unseen for that long.\n");
-    json_decref(names);
-    cert_inventory_deinit(&v);
-    return code;
+    return EXIT_DONE;
 }

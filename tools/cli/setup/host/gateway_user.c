@@ -44,10 +44,10 @@ static int write_file(const char *path, const char *text)
 {
     const struct passwd *user = getpwnam(HOST_GATEWAY_USER);
     bool is_new = access(path, F_OK) < 0;
-    int code = cert_write("", path + 1, text, 0640);
-    if (code == EXIT_DONE && is_new && user != NULL && chown(path, 0, user->pw_gid) < 0)
+    RETURN_IF_FAILED(cert_write("", path + 1, text, 0640));
+    if (is_new && user != NULL && chown(path, 0, user->pw_gid) < 0)
         return cli_fail(EXIT_CANT_WRITE, "cannot set the group of %s: %s", path, strerror(errno));
-    return code;
+    return EXIT_DONE;
 }
 
 char *gateway_password(const struct config_file *config, const char *name)
@@ -219,7 +219,7 @@ static bool is_user_name(const char *name)
 
 int cli_gateway_add_user(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
-    struct config_file config = {0};
+    AUTO(config_file_deinit) struct config_file config = {0};
     if (n != 2)
         return cli_fail(EXIT_USAGE, "usage: holdfast gateway add-user NAME [--role ROLE]...");
     const char *name = words[1];
@@ -228,26 +228,20 @@ int cli_gateway_add_user(struct cli *cli, const struct cli_options *options, int
             EXIT_USAGE,
             "invalid user name '%s': use 1 to %u letters, digits and characters from ._-@+", name,
             NAME_BYTES_MAX);
-    int code = host_need_root("gateway add-user");
-    if (code == EXIT_DONE)
-        code = host_read_gateway(&config);
-    if (code == EXIT_DONE)
-        code = gateway_add_user(&config, name, &options->admin);
-    if (code == EXIT_DONE) {
-        int fd = cert_lock(); /* reload() must not mistake another add-user for the gateway. */
-        char *password = gateway_password(&config, name);
-        reload(config_file_value(&config, "passwords"));
-        cert_unlock(fd);
-        if (password == NULL)
-            code = fail_file(name, config_file_value(&config, "passwords"), NULL);
-        else if (cli->json && password[0] == '$') /* '$' starts a hash. */
-            code = print_json(json_pack("{s:s}", "user", name));
-        else if (cli->json)
-            code = print_json(json_pack("{s:s, s:s}", "user", name, "password", password));
-        else if (password[0] != '$')
-            (void)printf("%s:%s\n", name, password);
-        free(password);
-    }
-    config_file_deinit(&config);
-    return code;
+    RETURN_IF_FAILED(host_need_root("gateway add-user"));
+    RETURN_IF_FAILED(host_read_gateway(&config));
+    RETURN_IF_FAILED(gateway_add_user(&config, name, &options->admin));
+    int fd = cert_lock(); /* reload() must not mistake another add-user for the gateway. */
+    AUTO_FREE char *password = gateway_password(&config, name);
+    reload(config_file_value(&config, "passwords"));
+    cert_unlock(fd);
+    if (password == NULL)
+        return fail_file(name, config_file_value(&config, "passwords"), NULL);
+    if (cli->json && password[0] == '$') /* '$' starts a hash. */
+        return print_json(json_pack("{s:s}", "user", name));
+    if (cli->json)
+        return print_json(json_pack("{s:s, s:s}", "user", name, "password", password));
+    if (password[0] != '$')
+        (void)printf("%s:%s\n", name, password);
+    return EXIT_DONE;
 }

@@ -106,13 +106,12 @@ int host_make_dir(const char *path, mode_t mode)
 
 int host_make_csr(const char *dir, struct buf *ret_request)
 {
-    char *key = xasprintf("%s/tls.key", dir), *message = NULL;
-    int code = host_make_dir(dir, 0700);
-    if (code == EXIT_DONE && ca_request(key, ret_request, &message) < 0)
-        code = cli_fail(EXIT_CANT_WRITE, "%s", message);
-    free(message);
-    free(key);
-    return code;
+    AUTO_FREE char *key = xasprintf("%s/tls.key", dir);
+    AUTO_FREE char *message = NULL;
+    RETURN_IF_FAILED(host_make_dir(dir, 0700));
+    if (ca_request(key, ret_request, &message) < 0)
+        return cli_fail(EXIT_CANT_WRITE, "%s", message);
+    return EXIT_DONE;
 }
 
 int host_need_user(const char *name)
@@ -148,17 +147,12 @@ static int give_away(const char *dir, const char *key)
 
 int host_write_tls(const char *dir, struct bytes crt, struct bytes authority)
 {
-    char *crt_path = xasprintf("%s/tls.crt", dir), *authority_path = xasprintf("%s/ca.crt", dir);
-    char *key_path = xasprintf("%s/tls.key", dir);
-    int code = host_write_file(authority_path, authority.data, authority.size, 0644);
-    if (code == EXIT_DONE)
-        code = host_write_file(crt_path, crt.data, crt.size, 0644);
-    if (code == EXIT_DONE)
-        code = give_away(dir, key_path);
-    free(key_path);
-    free(authority_path);
-    free(crt_path);
-    return code;
+    AUTO_FREE char *crt_path = xasprintf("%s/tls.crt", dir);
+    AUTO_FREE char *authority_path = xasprintf("%s/ca.crt", dir);
+    AUTO_FREE char *key_path = xasprintf("%s/tls.key", dir);
+    RETURN_IF_FAILED(host_write_file(authority_path, authority.data, authority.size, 0644));
+    RETURN_IF_FAILED(host_write_file(crt_path, crt.data, crt.size, 0644));
+    return give_away(dir, key_path);
 }
 
 /* ---- Programs -------------------------------------------------------------------------------- */

@@ -79,8 +79,8 @@ void host_note_change(void);
 /* Keep a command's JSON result until its last step has run.  Takes ownership of `result`. */
 void host_set_result(json_t *result);
 
-/* Print that result, if any, with the field "changed".  Nothing is printed after a failure `code`. */
-int host_print_result(int code);
+/* Print that result, if any, with the field "changed". */
+int host_print_result(void);
 
 /* ---- host_identity.c: `dir` is HOST_MOUNT_TLS or HOST_GATEWAY_TLS ---------------------------- */
 

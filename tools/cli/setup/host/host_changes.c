@@ -48,11 +48,11 @@ void host_set_result(json_t *result)
     kept_result = result;
 }
 
-int host_print_result(int code)
+int host_print_result(void)
 {
     struct buf now = BUF_INIT;
-    if (code != EXIT_DONE || kept_result == NULL)
-        return code;
+    if (kept_result == NULL)
+        return EXIT_DONE;
     describe_host(&now);
     bool is_same = bytes_equal(buf_bytes(&now), buf_bytes(&state_before));
     buf_deinit(&now);

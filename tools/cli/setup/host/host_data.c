@@ -108,19 +108,18 @@ static int make_new(void)
     const struct passwd *user = getpwnam(HOST_NODE_USER);
     if (user == NULL)
         return host_need_user(HOST_NODE_USER);
-    int code = remove_all(NEW);
-    if (code == EXIT_DONE)
-        code = host_make_dir(NEW, 0700);
-    if (code == EXIT_DONE && chown(NEW, user->pw_uid, user->pw_gid) < 0)
-        code = fail(NEW);
-    return code;
+    RETURN_IF_FAILED(remove_all(NEW));
+    RETURN_IF_FAILED(host_make_dir(NEW, 0700));
+    if (chown(NEW, user->pw_uid, user->pw_gid) < 0)
+        return fail(NEW);
+    return EXIT_DONE;
 }
 
 int host_data_make(const struct host_node *node, const char *wait)
 {
     static const char target[] = NEW;
-    char *id = xasprintf("%llu", (unsigned long long)node->id);
-    char *member = xasprintf("%s=%s,%s", id, node->raft, node->client);
+    AUTO_FREE char *id = xasprintf("%llu", (unsigned long long)node->id);
+    AUTO_FREE char *member = xasprintf("%s=%s,%s", id, node->raft, node->client);
     const char *const argv[] = {"holdfastd",
                                 "--restore",
                                 HOST_NODE_DATA,
@@ -136,12 +135,10 @@ int host_data_make(const struct host_node *node, const char *wait)
                                 wait != NULL ? "--restore-wait" : NULL,
                                 wait,
                                 NULL};
-    int code = make_new();
-    if (code == EXIT_DONE && host_run_as_node(argv) != 0)
-        code = cli_fail(EXIT_REFUSED, "cannot create the new cluster; the old data is unchanged");
-    free(member);
-    free(id);
-    return code;
+    RETURN_IF_FAILED(make_new());
+    if (host_run_as_node(argv) != 0)
+        return cli_fail(EXIT_REFUSED, "cannot create the new cluster; the old data is unchanged");
+    return EXIT_DONE;
 }
 
 /* Exit with the parent, so that this child is not still running when the user retries. */
@@ -154,7 +151,8 @@ static int exec_until_parent_exits(const void *argv)
 int host_data_restore(const struct host_node *node, const char *snapshot, const char *wait)
 {
     static const char target[] = NEW, owner[] = HOST_NODE_USER ":";
-    char *member = xasprintf("%llu=%s,%s", (unsigned long long)node->id, node->raft, node->client);
+    AUTO_FREE char *member =
+        xasprintf("%llu=%s,%s", (unsigned long long)node->id, node->raft, node->client);
     const char *const argv[] = {"holdfastd",    "--config",
                                 HOST_NODE_CONF, "--log-level=info",
                                 "--restore",    snapshot,
@@ -163,50 +161,43 @@ int host_data_restore(const struct host_node *node, const char *snapshot, const 
                                 target,         "--member",
                                 member,         wait != NULL ? "--restore-wait" : NULL,
                                 wait,           NULL};
-    int code = make_new();
+    RETURN_IF_FAILED(make_new());
     /* Only root can read the backup and the data that was moved aside. */
-    if (code == EXIT_DONE &&
-        (subprocess_run(exec_until_parent_exits, argv) != 0 ||
-         host_run((const char *const[]){"chown", "-R", owner, target, NULL}) != 0))
-        code = cli_fail(EXIT_REFUSED, "cannot create the new cluster; the old data is unchanged");
-    free(member);
-    return code;
+    if (subprocess_run(exec_until_parent_exits, argv) != 0 ||
+        host_run((const char *const[]){"chown", "-R", owner, target, NULL}) != 0)
+        return cli_fail(EXIT_REFUSED, "cannot create the new cluster; the old data is unchanged");
+    return EXIT_DONE;
 }
 
 int host_data_swap(void)
 {
-    int code = EXIT_DONE;
     if (access(NEW, F_OK) == 0 && rename(NEW, WHOLE) < 0)
         return fail(NEW);
     if (access(WHOLE, F_OK) == 0) {
-        code = host_make_dir(OLD, 0700);
-        if (code == EXIT_DONE)
-            code = move_files(HOST_NODE_DATA, OLD);
-        if (code == EXIT_DONE && rename(WHOLE, COMING) < 0)
-            code = fail(WHOLE);
-        if (code == EXIT_DONE)
-            code = sync_data();
+        RETURN_IF_FAILED(host_make_dir(OLD, 0700));
+        RETURN_IF_FAILED(move_files(HOST_NODE_DATA, OLD));
+        if (rename(WHOLE, COMING) < 0)
+            return fail(WHOLE);
+        RETURN_IF_FAILED(sync_data());
     }
-    if (code != EXIT_DONE || access(COMING, F_OK) < 0)
-        return code;
-    code = move_files(COMING, HOST_NODE_DATA);
-    if (code == EXIT_DONE && rmdir(COMING) < 0)
-        code = fail(COMING);
-    return code;
+    if (access(COMING, F_OK) < 0)
+        return EXIT_DONE;
+    RETURN_IF_FAILED(move_files(COMING, HOST_NODE_DATA));
+    if (rmdir(COMING) < 0)
+        return fail(COMING);
+    return EXIT_DONE;
 }
 
 int host_data_swap_keeping_old(void)
 {
-    char *aside = aside_path();
-    int code = host_data_swap();
-    if (code == EXIT_DONE && rmdir(OLD) < 0) {
-        code = rename(OLD, aside) == 0 ? sync_data() : fail(OLD);
-        if (code == EXIT_DONE)
-            (void)printf(
-                "The old cluster's data is in %s: remove it when it is no longer needed.\n", aside);
+    AUTO_FREE char *aside = aside_path();
+    RETURN_IF_FAILED(host_data_swap());
+    if (rmdir(OLD) < 0) {
+        RETURN_IF_FAILED(rename(OLD, aside) == 0 ? sync_data() : fail(OLD));
+        (void)printf("The old cluster's data is in %s: remove it when it is no longer needed.\n",
+                     aside);
     }
-    free(aside);
-    return code;
+    return EXIT_DONE;
 }
 
 int host_data_abort(void)

@@ -117,8 +117,9 @@ static int write_https(struct config_file *config,
                        const char *clients,
                        bool *ret_changed)
 {
-    struct buf out = BUF_INIT;
-    char address[300], *old = cert_read("/etc/holdfast", "gateway.conf");
+    AUTO_BUF struct buf out = BUF_INIT;
+    char address[300];
+    AUTO_FREE char *old = cert_read("/etc/holdfast", "gateway.conf");
     copy_lines(&out, old != NULL ? old : HEADING, config, listen != NULL);
     add_default(&out, config, "cluster", clients);
     add_default(&out, config, "tls", HOST_GATEWAY_TLS);
@@ -131,11 +132,7 @@ static int write_https(struct config_file *config,
     add_default(&out, config, "policy", HOST_GATEWAY_POLICY);
     buf_add(&out, "", 1);
     *ret_changed = old == NULL || strcmp(old, (const char *)out.data) != 0;
-    int code = cert_write("/etc/holdfast", "gateway.conf", (const char *)out.data, 0644);
-    buf_deinit(&out);
-    free(old);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(cert_write("/etc/holdfast", "gateway.conf", (const char *)out.data, 0644));
     config_file_deinit(config);
     return host_read_gateway(config);
 }

@@ -68,13 +68,12 @@ static bool is_renamed(const char *dir, const char *recorded, const char *actual
 
 int host_identity_record(const char *dir)
 {
-    char *text = describe_machine(), *interfaces = describe_interfaces();
-    int code = cert_write(dir, HOST_MACHINE_FILE, text, 0644);
-    if (code == EXIT_DONE && interfaces[0] != '\0')
-        code = cert_write(dir, HOST_INTERFACES_FILE, interfaces, 0644);
-    free(interfaces);
-    free(text);
-    return code;
+    AUTO_FREE char *text = describe_machine();
+    AUTO_FREE char *interfaces = describe_interfaces();
+    RETURN_IF_FAILED(cert_write(dir, HOST_MACHINE_FILE, text, 0644));
+    if (interfaces[0] != '\0')
+        RETURN_IF_FAILED(cert_write(dir, HOST_INTERFACES_FILE, interfaces, 0644));
+    return EXIT_DONE;
 }
 
 bool host_identity_read(const char *dir, struct identity *ret)
@@ -133,12 +132,10 @@ int host_identity_remove(const char *dir)
     static const char *const names[] = {
         "tls.key", "ca.crt",        "ca.crl",          JOIN_STATE_FILE,
         "tls.crt", CERT_STATE_FILE, HOST_MACHINE_FILE, HOST_INTERFACES_FILE};
-    int code = EXIT_DONE;
-    for (unsigned i = 0; i < sizeof names / sizeof names[0] && code == EXIT_DONE; i++) {
-        char *path = xasprintf("%s/%s", dir, names[i]);
+    for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++) {
+        AUTO_FREE char *path = xasprintf("%s/%s", dir, names[i]);
         if (unlink(path) < 0 && errno != ENOENT)
-            code = cli_fail(EXIT_CANT_WRITE, "cannot remove %s: %s", path, strerror(errno));
-        free(path);
+            return cli_fail(EXIT_CANT_WRITE, "cannot remove %s: %s", path, strerror(errno));
     }
-    return code;
+    return EXIT_DONE;
 }

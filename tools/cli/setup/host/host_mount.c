@@ -162,22 +162,17 @@ static int adopt_running_mount(bool may_have_new_key)
 
 int host_mount(const char *source)
 {
-    int code = local_mount_retire();
-    if (code == EXIT_DONE && source != NULL)
-        code = host_mount_check(source);
-    if (code == EXIT_DONE)
-        code = host_make_dir("/etc/holdfast/mounts", 0755);
-    if (code == EXIT_DONE && source != NULL) {
-        char *text = xasprintf(HEAD "%s" TAIL, source);
-        code = host_complete_config(HOST_MOUNT_CONF, text);
-        free(text);
+    RETURN_IF_FAILED(local_mount_retire());
+    if (source != NULL)
+        RETURN_IF_FAILED(host_mount_check(source));
+    RETURN_IF_FAILED(host_make_dir("/etc/holdfast/mounts", 0755));
+    if (source != NULL) {
+        AUTO_FREE char *text = xasprintf(HEAD "%s" TAIL, source);
+        RETURN_IF_FAILED(host_complete_config(HOST_MOUNT_CONF, text));
     }
-    if (code == EXIT_DONE)
-        code = host_make_dir(HOST_MOUNT_POINT, 0755);
-    if (code == EXIT_DONE && source != NULL && runs_under_old_name())
-        code = host_unmount_idle("give the mount its new name");
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(host_make_dir(HOST_MOUNT_POINT, 0755));
+    if (source != NULL && runs_under_old_name())
+        RETURN_IF_FAILED(host_unmount_idle("give the mount its new name"));
     return host_is_mounted() ? adopt_running_mount(source != NULL) : start_mount();
 }
 
@@ -207,10 +202,10 @@ int host_unmount_dir(const char *dir, const char *purpose)
 
 int host_unmount_idle(const char *purpose)
 {
-    int code = host_is_mounted() ? host_unmount_dir(HOST_MOUNT_POINT, purpose) : EXIT_DONE;
-    if (code == EXIT_DONE)
-        (void)service_control(SERVICE_MOUNT, "stop", NULL); /* The mount need not be a service. */
-    return code;
+    if (host_is_mounted())
+        RETURN_IF_FAILED(host_unmount_dir(HOST_MOUNT_POINT, purpose));
+    (void)service_control(SERVICE_MOUNT, "stop", NULL); /* The mount need not be a service. */
+    return EXIT_DONE;
 }
 
 void host_mount_remove_config(void)

@@ -328,10 +328,10 @@ int host_make_data(void)
     const struct passwd *user = getpwnam(HOST_NODE_USER);
     if (user == NULL)
         return host_need_user(HOST_NODE_USER);
-    int code = host_make_dir(HOST_NODE_DATA, 0700);
-    if (code == EXIT_DONE && chown(HOST_NODE_DATA, user->pw_uid, user->pw_gid) < 0)
-        code = cli_fail(EXIT_CANT_WRITE, HOST_NODE_DATA ": %s", strerror(errno));
-    return code;
+    RETURN_IF_FAILED(host_make_dir(HOST_NODE_DATA, 0700));
+    if (chown(HOST_NODE_DATA, user->pw_uid, user->pw_gid) < 0)
+        return cli_fail(EXIT_CANT_WRITE, HOST_NODE_DATA ": %s", strerror(errno));
+    return EXIT_DONE;
 }
 
 int host_start_node(const struct host_node *node)
@@ -461,9 +461,7 @@ int host_bootstrap(uint64_t id, const char *member)
                                 HOST_NODE_DATA, "--tls",       HOST_NODE_TLS, "--member",
                                 member,         "--log-level", "error",       NULL};
     (void)snprintf(number, sizeof number, "%" PRIu64, id);
-    int code = host_make_data();
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(host_make_data());
     const struct node_program program = {.user = user, .argv = argv, .notify_socket = socket_name};
     int fd = notify_socket(socket_name);
     pid_t pid = fd >= 0 ? subprocess_start(exec_as_node, &program) : -1;

@@ -155,8 +155,8 @@ static int remove_from_fstab(void)
 
 int local_mount_retire(void)
 {
-    int code = local_mount_need_idle();
-    if (code == EXIT_DONE && is_mounted_locally())
-        code = unmount_if_idle();
-    return code == EXIT_DONE ? remove_from_fstab() : code;
+    RETURN_IF_FAILED(local_mount_need_idle());
+    if (is_mounted_locally())
+        RETURN_IF_FAILED(unmount_if_idle());
+    return remove_from_fstab();
 }

@@ -48,9 +48,8 @@ int other_mounts_stop(const char *purpose, struct mount_list *ret)
                 purpose, m->dir);
     }
     for (const struct listed_mount *m = ret->all; m < ret->all + ret->n; m++) {
-        int code = m->is_mounted ? host_unmount_dir(m->dir, purpose) : EXIT_DONE;
-        if (code != EXIT_DONE)
-            return code;
+        if (m->is_mounted)
+            RETURN_IF_FAILED(host_unmount_dir(m->dir, purpose));
         (void)mount_unit_control(m, "stop");
     }
     return EXIT_DONE;

@@ -92,10 +92,11 @@ static int collect_names(const struct cli_setup_options *opt,
 
 static int fill_token(const struct host_node *node, struct join_token *token)
 {
-    char *path = xasprintf("%s/ca.crt", HOST_CA_DIR), *message = NULL;
-    int code = invite_address(node, &token->address);
-    if (code == EXIT_DONE && exchange_fingerprint(path, token->fingerprint, &message) < 0)
-        code = cli_fail(EXIT_REFUSED,
+    AUTO_FREE char *path = xasprintf("%s/ca.crt", HOST_CA_DIR);
+    AUTO_FREE char *message = NULL;
+    RETURN_IF_FAILED(invite_address(node, &token->address));
+    if (exchange_fingerprint(path, token->fingerprint, &message) < 0)
+        return cli_fail(EXIT_REFUSED,
                         "this host does not have the cluster's CA (%s): run 'holdfast cert "
                         "renew' on the host where the cluster was created, and then here",
                         message);
@@ -103,9 +104,7 @@ static int fill_token(const struct host_node *node, struct join_token *token)
         uint64_t part = random_system();
         memcpy(token->secret + i, &part, sizeof part);
     }
-    free(message);
-    free(path);
-    return code;
+    return EXIT_DONE;
 }
 
 static int save(const struct invitation *invitation)
@@ -150,16 +149,13 @@ int invite_make(const struct cli_setup_options *opt,
                                     .ends_s = now_s() + (int64_t)(for_ms / 1000),
                                     .uses_left = opt->uses != 0 ? opt->uses : uses};
     char text[JOIN_TOKEN_BYTES];
-    int code = fill_token(node, &token);
+    RETURN_IF_FAILED(fill_token(node, &token));
     (void)snprintf(invitation.https_names, sizeof invitation.https_names, "%s", https_names);
     invitation_set_name(&invitation, token.secret);
-    if (code == EXIT_DONE)
-        code = save(&invitation);
-    if (code == EXIT_DONE) {
-        *ret = describe(&invitation);
-        json_set_string(*ret, "word", join_token_format(&token, text));
-    }
-    return code;
+    RETURN_IF_FAILED(save(&invitation));
+    *ret = describe(&invitation);
+    json_set_string(*ret, "word", join_token_format(&token, text));
+    return EXIT_DONE;
 }
 
 void invite_print(const json_t *invitation)
@@ -258,17 +254,14 @@ int cli_cluster_invite(struct cli *cli, const struct cli_options *options, int n
     if (kind == IDENTITY_NONE || (kind != IDENTITY_GATEWAY && (n > 2 || opt->n_names > 0)))
         return cli_fail(EXIT_USAGE,
                         "usage: holdfast cluster invite [node|mount|gateway [NAME...]]");
-    int code = collect_names(opt, n - 2, words + 2, names);
-    if (code == EXIT_DONE)
-        code = host_need_root("cluster invite");
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(collect_names(opt, n - 2, words + 2, names));
+    RETURN_IF_FAILED(host_need_root("cluster invite"));
     if (opt->list || opt->end != NULL)
         return list_or_revoke(cli, opt);
     if (host_read_node(&node) < 0)
         return cli_fail(EXIT_REFUSED, "this host has no node with certificates in " HOST_NODE_CONF
                                       ": run this on a node");
-    code = invite_make(opt, &node, kind, names, &invitation);
+    int code = invite_make(opt, &node, kind, names, &invitation);
     host_node_deinit(&node);
     if (code == EXIT_DONE && !cli->json)
         invite_print(invitation);

@@ -219,8 +219,8 @@ static int make_request(const struct join *j, struct buf *ret_request)
         (access(HOST_NODE_TLS "/tls.key", F_OK) == 0 &&
          access(HOST_MOUNT_TLS "/tls.key", F_OK) < 0))
         return host_make_csr(join_tls_dir(j->token.kind), ret_request);
-    int code = host_make_csr(HOST_MOUNT_TLS, ret_request);
-    return code == EXIT_DONE ? share_key(HOST_MOUNT_TLS, HOST_NODE_TLS) : code;
+    RETURN_IF_FAILED(host_make_csr(HOST_MOUNT_TLS, ret_request));
+    return share_key(HOST_MOUNT_TLS, HOST_NODE_TLS);
 }
 
 /* Send the join request.  The caller owns the response.  @ret_authority: the CA certificate, in
@@ -316,9 +316,8 @@ static int write_certificate(const json_t *response,
     if (crt == NULL)
         return cli_fail(EXIT_UNAVAILABLE, "the join response has no certificate for a %s", kind);
     struct certificate old, new;
-    char *pem = cert_read(dir, "tls.crt"),
-         *trust = xasprintf("%.*s", (int)authority->size, (const char *)authority->data);
-    int code = EXIT_DONE;
+    AUTO_FREE char *pem = cert_read(dir, "tls.crt");
+    AUTO_FREE char *trust = xasprintf("%.*s", (int)authority->size, (const char *)authority->data);
     /* Only this cluster's certificate for the same role is replaced. */
     if (certificate_parse(pem, &old) == 0 && certificate_parse(crt, &new) == 0 &&
         old.identity.kind == new.identity.kind && certificate_issuer(pem, trust) >= 0) {
@@ -326,19 +325,14 @@ static int write_certificate(const json_t *response,
         if (old.expires_s > new.expires_s && strcmp(old.identity.name, new.identity.name) == 0 &&
             strcmp(old.key, new.key) == 0 && json_object_get(response, "names") == NULL)
             crt = pem;
-        code = cert_write_trust(dir, trust);
-        if (code == EXIT_DONE)
-            code = cert_write(dir, "tls.crt", crt, 0644);
+        RETURN_IF_FAILED(cert_write_trust(dir, trust));
+        RETURN_IF_FAILED(cert_write(dir, "tls.crt", crt, 0644));
         free(trust);
         trust = cert_read(dir, "ca.crt"); /* It may also contain external CAs. */
     }
-    if (code == EXIT_DONE && strcmp(kind, "node") != 0)
-        code = host_identity_record(dir);
-    if (code == EXIT_DONE)
-        code = host_write_tls(dir, bytes_str(crt), bytes_str(trust != NULL ? trust : ""));
-    free(trust);
-    free(pem);
-    return code;
+    if (strcmp(kind, "node") != 0)
+        RETURN_IF_FAILED(host_identity_record(dir));
+    return host_write_tls(dir, bytes_str(crt), bytes_str(trust != NULL ? trust : ""));
 }
 
 /* Return the members in a join response as a NULL-terminated array of "ID=RAFT,CLIENT" strings.
@@ -387,6 +381,18 @@ static int write_shared(const json_t *response, const char *name, const char *pa
     return text != NULL ? host_write_file(path, text, strlen(text), 0644) : EXIT_DONE;
 }
 
+static int write_node_files(const json_t *response, const struct buf *authority)
+{
+    RETURN_IF_FAILED(write_certificate(response, "node", HOST_NODE_TLS, authority));
+    RETURN_IF_FAILED(share_key(HOST_NODE_TLS, HOST_MOUNT_TLS));
+    RETURN_IF_FAILED(write_certificate(response, "mount", HOST_MOUNT_TLS, authority));
+    if (symlink("tls", HOST_ROOT_TLS) < 0 && errno != EEXIST)
+        return cli_fail(EXIT_CANT_WRITE, HOST_ROOT_TLS ": %s", strerror(errno));
+    RETURN_IF_FAILED(host_make_data());
+    RETURN_IF_FAILED(write_shared(response, "revoked", HOST_NODE_TLS "/ca.crl"));
+    return write_shared(response, "policy", HOST_POLICY);
+}
+
 /* Write the node's certificates, shared files, data directory and node.conf. */
 static int write_node(const json_t *response,
                       const struct buf *authority,
@@ -395,26 +401,12 @@ static int write_node(const json_t *response,
                       bool standby)
 {
     json_int_t id = json_integer_value(json_object_get(response, "id"));
+    if (id <= 0)
+        return cli_fail(EXIT_UNAVAILABLE, "the join response has no id for this node");
+    RETURN_IF_FAILED(write_node_files(response, authority));
     char *own = xasprintf("%lld=%s,%s", (long long)id, raft, client), *clients;
     char **members = members_of(response, own, id, &clients);
-    int code = id > 0 ? EXIT_DONE
-                      : cli_fail(EXIT_UNAVAILABLE, "the join response has no id for this node");
-    if (code == EXIT_DONE)
-        code = write_certificate(response, "node", HOST_NODE_TLS, authority);
-    if (code == EXIT_DONE)
-        code = share_key(HOST_NODE_TLS, HOST_MOUNT_TLS);
-    if (code == EXIT_DONE)
-        code = write_certificate(response, "mount", HOST_MOUNT_TLS, authority);
-    if (code == EXIT_DONE && symlink("tls", HOST_ROOT_TLS) < 0 && errno != EEXIST)
-        code = cli_fail(EXIT_CANT_WRITE, HOST_ROOT_TLS ": %s", strerror(errno));
-    if (code == EXIT_DONE)
-        code = host_make_data();
-    if (code == EXIT_DONE)
-        code = write_shared(response, "revoked", HOST_NODE_TLS "/ca.crl");
-    if (code == EXIT_DONE)
-        code = write_shared(response, "policy", HOST_POLICY);
-    if (code == EXIT_DONE)
-        code = host_write_node((uint64_t)id, (const char *const *)(uintptr_t)members,
+    int code = host_write_node((uint64_t)id, (const char *const *)(uintptr_t)members,
                                json_object_get(response, "policy") != NULL, standby);
     free_members(members, clients);
     free(own);
@@ -426,18 +418,16 @@ static int write_node(const json_t *response,
 /* Start the node and the mount before the node becomes a member, while a failure can be undone. */
 static int start_new_node(const struct join *j)
 {
-    struct host_node node;
+    AUTO(host_node_deinit) struct host_node node = {0};
     if (!host_has_systemd()) {
         join_commit(); /* The administrator needs the files to start the node. */
         return EXIT_DONE;
     }
     if (host_read_node(&node) < 0)
         return cli_fail(EXIT_REFUSED, HOST_NODE_CONF " is invalid or incomplete");
-    int code = host_start_node(&node);
-    if (code == EXIT_DONE)
-        code = host_mount(node.clients);
-    host_node_deinit(&node);
-    return code == EXIT_DONE && j->cli->interrupted ? cli_fail(EXIT_SIGNAL, "interrupted") : code;
+    RETURN_IF_FAILED(host_start_node(&node));
+    RETURN_IF_FAILED(host_mount(node.clients));
+    return j->cli->interrupted ? cli_fail(EXIT_SIGNAL, "interrupted") : EXIT_DONE;
 }
 
 /* Bring back a node whose certificates were renewed.  After a restore, it is not a member. */
@@ -462,21 +452,15 @@ static int join_as_node(struct join *j, bool is_there)
 {
     if (j->renewal != NULL)
         return return_as_node(j);
-    struct buf authority = BUF_INIT;
-    json_t *response = NULL;
-    char *raft = NULL, *client = NULL;
-    int code = is_there ? EXIT_DONE : request_join(j, &response, &authority, &raft, &client);
-    if (code == EXIT_DONE && !is_there)
-        code = write_node(response, &authority, raft, client, j->opt->standby);
-    if (code == EXIT_DONE && !is_there)
-        code = start_new_node(j);
-    if (code == EXIT_DONE)
-        code = join_start_node(j->cli, j->opt);
-    json_decref(response);
-    buf_deinit(&authority);
-    free(raft);
-    free(client);
-    return code;
+    AUTO_BUF struct buf authority = BUF_INIT;
+    json_auto_t *response = NULL;
+    AUTO_FREE char *raft = NULL, *client = NULL;
+    if (!is_there) {
+        RETURN_IF_FAILED(request_join(j, &response, &authority, &raft, &client));
+        RETURN_IF_FAILED(write_node(response, &authority, raft, client, j->opt->standby));
+        RETURN_IF_FAILED(start_new_node(j));
+    }
+    return join_start_node(j->cli, j->opt);
 }
 
 /* Obtain and write the certificate of a mount or gateway.
@@ -484,91 +468,82 @@ static int join_as_node(struct join *j, bool is_there)
  * @ret_clients: receives the nodes' client addresses, comma-separated, which the caller frees. */
 static int join_as_client(struct join *j, char **ret_clients)
 {
-    struct buf authority = BUF_INIT;
-    json_t *response = NULL;
+    AUTO_BUF struct buf authority = BUF_INIT;
+    json_auto_t *response = NULL;
     char *raft = NULL, *client = NULL;
-    int code = request_join(j, &response, &authority, &raft, &client);
-    if (code == EXIT_DONE)
-        code = write_certificate(response, identity_kind_name(j->token.kind),
-                                 join_tls_dir(j->token.kind), &authority);
-    if (code == EXIT_DONE)
-        free_members(members_of(response, NULL, 0, ret_clients), NULL);
-    json_decref(response);
-    buf_deinit(&authority);
-    return code;
+    RETURN_IF_FAILED(request_join(j, &response, &authority, &raft, &client));
+    RETURN_IF_FAILED(write_certificate(response, identity_kind_name(j->token.kind),
+                                       join_tls_dir(j->token.kind), &authority));
+    free_members(members_of(response, NULL, 0, ret_clients), NULL);
+    return EXIT_DONE;
 }
 
 static int join_as_mount(struct join *j, bool is_there)
 {
-    char *clients = NULL;
-    int code = is_there ? EXIT_DONE : join_as_client(j, &clients);
-    if (code == EXIT_DONE && j->replaces_identity)
+    AUTO_FREE char *clients = NULL;
+    if (!is_there)
+        RETURN_IF_FAILED(join_as_client(j, &clients));
+    if (j->replaces_identity)
         host_mount_set_nodes(clients);
-    if (code == EXIT_DONE)
-        code = host_mount(clients);
-    free(clients);
-    if (code == EXIT_DONE && j->cli->json)
+    RETURN_IF_FAILED(host_mount(clients));
+    if (j->cli->json)
         host_set_result(json_pack("{s:s}", "mount", HOST_MOUNT_POINT));
-    else if (code == EXIT_DONE)
+    else
         (void)printf("The locks are in " HOST_MOUNT_POINT ".\n");
-    return code;
+    return EXIT_DONE;
 }
 
 static int join_as_gateway(struct join *j, bool is_there)
 {
-    char *clients = NULL;
+    AUTO_FREE char *clients = NULL;
     bool has_config = access(HOST_GATEWAY_CONF, F_OK) == 0;
-    int code = is_there ? EXIT_DONE : join_as_client(j, &clients);
-    if (code == EXIT_DONE && !is_there)
-        code = host_write_gateway(clients);
-    free(clients);
-    if (code == EXIT_DONE)
-        code = host_start_gateway();
-    if (code == EXIT_DONE && j->cli->json)
+    if (!is_there) {
+        RETURN_IF_FAILED(join_as_client(j, &clients));
+        RETURN_IF_FAILED(host_write_gateway(clients));
+    }
+    RETURN_IF_FAILED(host_start_gateway());
+    if (j->cli->json)
         host_set_result(json_pack("{s:s}", "gateway", HOST_GATEWAY_CONF));
-    else if (code == EXIT_DONE && has_config)
+    else if (has_config)
         (void)printf("The gateway is configured in " HOST_GATEWAY_CONF ".\n");
-    else if (code == EXIT_DONE)
+    else
         (void)printf("The web UI is at http://" HOST_GATEWAY_LISTEN "/ui, for every user of this "
                      "host.  To serve other hosts, join again with a token from 'holdfast cluster "
                      "invite gateway --name NAME'.\n");
-    return code;
+    return EXIT_DONE;
 }
 
 /* Obtain a certificate with the invitation's names, and add them to `state`.  A gateway that has
  * joined before keeps its key. */
 static int request_names(struct join *j, bool is_there, json_t *state, char **ret_clients)
 {
-    struct buf authority = BUF_INIT;
-    json_t *response = NULL;
+    AUTO_BUF struct buf authority = BUF_INIT;
+    json_auto_t *response = NULL;
     char *raft = NULL, *client = NULL;
-    int code = request_join(j, &response, &authority, &raft, &client);
+    RETURN_IF_FAILED(request_join(j, &response, &authority, &raft, &client));
     const char *crt = cert_string(response, "gateway"), *names = cert_string(response, "names");
-    if (code == EXIT_DONE && (crt[0] == '\0' || names[0] == '\0'))
-        code = cli_fail(EXIT_REFUSED,
+    if (crt[0] == '\0' || names[0] == '\0')
+        return cli_fail(EXIT_REFUSED,
                         "cannot join through %s: an older version of 'holdfast cluster serve' runs "
                         "there.  Restart it, and create a new join token",
                         j->inviter);
     bool is_same = is_there && strcmp(names, cert_string(state, "names")) == 0;
-    if (code == EXIT_DONE && is_there && !is_same)
-        code = cert_write(HOST_GATEWAY_TLS, "tls.crt", crt, 0644);
-    if (code == EXIT_DONE && !is_there)
-        code = write_certificate(response, "gateway", HOST_GATEWAY_TLS, &authority);
+    if (is_there && !is_same)
+        RETURN_IF_FAILED(cert_write(HOST_GATEWAY_TLS, "tls.crt", crt, 0644));
+    if (!is_there)
+        RETURN_IF_FAILED(write_certificate(response, "gateway", HOST_GATEWAY_TLS, &authority));
     if (!is_same)
         free_members(members_of(response, NULL, 0, ret_clients), NULL);
     json_set_string(state, "names", names);
-    json_decref(response);
-    buf_deinit(&authority);
-    return code;
+    return EXIT_DONE;
 }
 
 /* Repeating a completed join sends no request, so it also works after the token has expired. */
 static int join_as_https_gateway(struct join *j, bool is_there)
 {
     struct invitation invitation;
-    char *clients = NULL;
-    int code = EXIT_DONE;
-    json_t *state = cert_read_json(HOST_GATEWAY_TLS, JOIN_STATE_FILE);
+    AUTO_FREE char *clients = NULL;
+    json_auto_t *state = cert_read_json(HOST_GATEWAY_TLS, JOIN_STATE_FILE);
     bool is_repeat = false;
     if (state == NULL)
         state = json_object();
@@ -577,19 +552,13 @@ static int join_as_https_gateway(struct join *j, bool is_there)
         is_repeat |= strcmp(cert_string(state, "invitation"), invitation.name) == 0;
     }
     if (!is_repeat) {
-        code = request_names(j, is_there, state, &clients);
+        RETURN_IF_FAILED(request_names(j, is_there, state, &clients));
         invitation_set_name(&invitation, j->token.secret);
         json_set_string(state, "invitation", invitation.name);
     }
-    if (code == EXIT_DONE)
-        code = host_serve_https(j->cli, cert_string(state, "names"), j->opt->port, clients);
-    char *text = json_dumps(state, JSON_COMPACT);
-    if (code == EXIT_DONE)
-        code = cert_write(HOST_GATEWAY_TLS, JOIN_STATE_FILE, text, 0600);
-    free(text);
-    free(clients);
-    json_decref(state);
-    return code;
+    RETURN_IF_FAILED(host_serve_https(j->cli, cert_string(state, "names"), j->opt->port, clients));
+    AUTO_FREE char *text = json_dumps(state, JSON_COMPACT);
+    return cert_write(HOST_GATEWAY_TLS, JOIN_STATE_FILE, text, 0600);
 }
 
 /* ---- Returning hosts ------------------------------------------------------------------------- */
@@ -643,11 +612,11 @@ static int give_up_identity(struct join *j)
     (void)host_identity_read(key_dir(j), &old);
     cli_report("this host has the identity %s/%s, and requests a new one",
                identity_kind_name(old.kind), old.name);
-    int code =
-        old.kind == IDENTITY_GATEWAY ? host_stop_gateway(purpose) : host_unmount_idle(purpose);
-    if (code == EXIT_DONE && old.kind != IDENTITY_GATEWAY)
-        code = other_mounts_stop(purpose, &j->other_mounts);
-    return code == EXIT_DONE ? host_identity_remove(key_dir(j)) : code;
+    RETURN_IF_FAILED(old.kind == IDENTITY_GATEWAY ? host_stop_gateway(purpose)
+                                                  : host_unmount_idle(purpose));
+    if (old.kind != IDENTITY_GATEWAY)
+        RETURN_IF_FAILED(other_mounts_stop(purpose, &j->other_mounts));
+    return host_identity_remove(key_dir(j));
 }
 
 static int join_with_token(struct join *j)
@@ -655,17 +624,15 @@ static int join_with_token(struct join *j)
     enum identity_kind kind = j->token.kind;
     bool is_node = kind == IDENTITY_NODE, is_mount = kind == IDENTITY_MOUNT;
     bool is_there = join_is_complete(kind) && !j->replaces_identity;
-    int code = EXIT_DONE;
     if (j->replaces_identity)
-        code = give_up_identity(j);
+        RETURN_IF_FAILED(give_up_identity(j));
     else if (join_needs_renewal(&j->token, is_there))
-        code = renew_certificates(j);
+        RETURN_IF_FAILED(renew_certificates(j));
     else if (is_there && join_is_barred(kind, NULL))
-        code = join_fail_barred(kind);
-    else if (is_there && host_identity_read(key_dir(j), &(struct identity){0}))
-        code = host_identity_record(key_dir(j)); /* Versions before 0.7.0 recorded no interfaces. */
-    if (code != EXIT_DONE)
-        return code;
+        return join_fail_barred(kind);
+    if (is_there && host_identity_read(key_dir(j), &(struct identity){0}))
+        /* Versions before 0.7.0 recorded no interfaces. */
+        RETURN_IF_FAILED(host_identity_record(key_dir(j)));
     return is_node             ? join_as_node(j, is_there)
            : is_mount          ? join_as_mount(j, is_there)
            : j->token.is_https ? join_as_https_gateway(j, is_there)
@@ -681,24 +648,21 @@ int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, 
         return cli_fail(EXIT_USAGE,
                         "usage: holdfast cluster join TOKEN|FILE|- (create a token with "
                         "'holdfast cluster invite node|mount|gateway' on a node)");
-    if (strchr(words[1], '/') == NULL && strrchr(words[1], ':') != NULL)
-        return host_print_result(rejoin_cluster(cli, opt, words[1]));
-    int code = join_get_tokens(words[1], &j.tokens);
-    if (code != EXIT_DONE)
-        return code;
+    if (strchr(words[1], '/') == NULL && strrchr(words[1], ':') != NULL) {
+        RETURN_IF_FAILED(rejoin_cluster(cli, opt, words[1]));
+        return host_print_result();
+    }
+    RETURN_IF_FAILED(join_get_tokens(words[1], &j.tokens));
     j.token = j.tokens.list[0];
     if (j.token.kind != IDENTITY_NODE && opt->standby)
         return cli_fail(EXIT_USAGE,
                         "--standby applies only to nodes, but this join token is for a %s",
                         identity_kind_name(j.token.kind));
-    code = join_check_host(&j.token, opt->name);
-    if (code == EXIT_DONE)
-        code = join_begin(cli);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(join_check_host(&j.token, opt->name));
+    RETURN_IF_FAILED(join_begin(cli));
     (void)umask(022); /* The services run as other users, and must read the new files. */
     j.replaces_identity = join_needs_new_identity(j.token.kind, opt->name);
-    code = join_with_token(&j);
+    int code = join_with_token(&j);
     if (code == EXIT_DONE) {
         join_commit();
         resume(&j, HOST_MOUNT_TLS, SERVICE_MOUNT);
@@ -709,5 +673,5 @@ int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, 
     }
     other_mounts_restart(&j.other_mounts);
     json_decref(j.renewal);
-    return host_print_result(code);
+    return code == EXIT_DONE ? host_print_result() : code;
 }

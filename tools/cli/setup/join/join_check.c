@@ -317,35 +317,30 @@ static int check_identity(enum identity_kind kind, const char *name)
 
 static int check_machine(enum identity_kind kind)
 {
-    int code = host_need_root("cluster join");
-    if (code == EXIT_DONE && kind == IDENTITY_GATEWAY) {
-        code = host_need_program("holdfast-gateway");
-        return code == EXIT_DONE ? host_need_user(HOST_GATEWAY_USER) : code;
+    RETURN_IF_FAILED(host_need_root("cluster join"));
+    if (kind == IDENTITY_GATEWAY) {
+        RETURN_IF_FAILED(host_need_program("holdfast-gateway"));
+        return host_need_user(HOST_GATEWAY_USER);
     }
-    if (code == EXIT_DONE)
-        code = local_mount_need_idle();
-    if (code == EXIT_DONE)
-        code = host_need_program("mount.holdfast");
-    if (code == EXIT_DONE && kind == IDENTITY_NODE)
-        code = host_need_program("holdfastd");
-    return code == EXIT_DONE && kind == IDENTITY_NODE ? host_need_user(HOST_NODE_USER) : code;
+    RETURN_IF_FAILED(local_mount_need_idle());
+    RETURN_IF_FAILED(host_need_program("mount.holdfast"));
+    if (kind == IDENTITY_NODE)
+        RETURN_IF_FAILED(host_need_program("holdfastd"));
+    return kind == IDENTITY_NODE ? host_need_user(HOST_NODE_USER) : EXIT_DONE;
 }
 
 int join_check_host(const struct join_token *token, const char *name)
 {
-    char *address = join_inviting_node(token);
-    int code = check_machine(token->kind);
+    AUTO_FREE char *address = join_inviting_node(token);
+    RETURN_IF_FAILED(check_machine(token->kind));
     bool is_new = !has_role(token->kind);
-    if (code == EXIT_DONE)
-        code = check_identity(token->kind, name);
-    if (code == EXIT_DONE)
-        code = check_config(token->kind);
-    if (code == EXIT_DONE && is_new && !join_needs_new_identity(token->kind, name))
-        code = check_new_role(token);
-    if (code == EXIT_DONE && is_new && token->kind != IDENTITY_GATEWAY)
-        code = host_mount_check(address);
-    free(address);
-    return code;
+    RETURN_IF_FAILED(check_identity(token->kind, name));
+    RETURN_IF_FAILED(check_config(token->kind));
+    if (is_new && !join_needs_new_identity(token->kind, name))
+        RETURN_IF_FAILED(check_new_role(token));
+    if (is_new && token->kind != IDENTITY_GATEWAY)
+        RETURN_IF_FAILED(host_mount_check(address));
+    return EXIT_DONE;
 }
 
 static int need_free_port(const char *address)
@@ -363,7 +358,7 @@ static int need_free_port(const char *address)
 
 int join_reserve_ports(const char *name, unsigned port, int *ret_listener)
 {
-    char *raft = NULL, *client = NULL;
+    AUTO_FREE char *raft = NULL, *client = NULL;
     if (access(HOST_NODE_TLS "/tls.crt", F_OK) == 0)
         return EXIT_DONE; /* The node of an earlier join may be running. */
     int fd = join_listen((uint16_t)(port + HOST_PORT_CLIENTS));
@@ -374,12 +369,7 @@ int join_reserve_ports(const char *name, unsigned port, int *ret_listener)
             return EXIT_DONE;
     }
     /* A program that listens only at another address of this host does not conflict. */
-    int code = host_addresses(name, NULL, port, &raft, &client);
-    if (code == EXIT_DONE)
-        code = need_free_port(raft);
-    if (code == EXIT_DONE)
-        code = need_free_port(client);
-    free(client);
-    free(raft);
-    return code;
+    RETURN_IF_FAILED(host_addresses(name, NULL, port, &raft, &client));
+    RETURN_IF_FAILED(need_free_port(raft));
+    return need_free_port(client);
 }

@@ -153,6 +153,20 @@ static char *cluster_addresses(struct cli *cli, const struct host_node *node)
     return xstrdup(is_member || node->others == NULL ? node->clients : node->others);
 }
 
+/* Connect, and find this node among the members or check that it can be added. */
+static int find_membership(struct cli *cli, const struct host_node *node, struct member *own)
+{
+    RETURN_IF_FAILED(cli_connect(cli, false));
+    RETURN_IF_FAILED(cli_need_quorum(cli, "cluster join"));
+    RETURN_IF_FAILED(find_own(cli, node, own));
+    if (own->role == -1)
+        RETURN_IF_FAILED(need_new_node(cli, node));
+    join_commit(); /* The cluster may count on the node from here on, even after an error. */
+    if (own->role != -1)
+        RETURN_IF_FAILED(wait_until_applied(cli, node));
+    return EXIT_DONE;
+}
+
 static int
 become_member(struct cli *cli, const struct host_node *node, bool promotes, bool *ret_votes)
 {
@@ -166,17 +180,7 @@ become_member(struct cli *cli, const struct host_node *node, bool promotes, bool
     cli->cluster = cluster_addresses(cli, node);
     if (!cli->timeout_given)
         cli->timeout_ms = CHANGE_MS;
-    int code = cli_connect(cli, false);
-    if (code == EXIT_DONE)
-        code = cli_need_quorum(cli, "cluster join");
-    if (code == EXIT_DONE)
-        code = find_own(cli, node, &own);
-    if (code == EXIT_DONE && own.role == -1)
-        code = need_new_node(cli, node);
-    if (code == EXIT_DONE)
-        join_commit(); /* The cluster may count on the node from here on, even after an error. */
-    if (code == EXIT_DONE && own.role != -1)
-        code = wait_until_applied(cli, node);
+    int code = find_membership(cli, node, &own);
     if (code == EXIT_DONE && own.role == -1) {
         host_note_change();
         code = members_add(cli, &own);
@@ -205,30 +209,35 @@ static void print_node(const struct host_node *node, bool votes)
                  node->id, what);
 }
 
-static int start_node(struct cli *cli, const struct cli_setup_options *opt, bool promotes)
+static int start_services(struct cli *cli,
+                          const struct cli_setup_options *opt,
+                          const struct host_node *node,
+                          bool promotes)
 {
-    struct host_node node;
     bool votes = false;
-    if (host_read_node(&node) < 0)
-        return cli_fail(EXIT_REFUSED, HOST_NODE_CONF " is invalid or incomplete");
-    int code = EXIT_DONE;
-    if (opt->standby && !node.standby)
-        code = cli_fail(
+    if (opt->standby && !node->standby)
+        return cli_fail(
             EXIT_REFUSED,
             "this host has joined without --standby.  If its node is a voter, run 'holdfast "
             "member demote %" PRIu64 "' to make it a standby",
-            node.id);
-    if (code == EXIT_DONE)
-        code = host_start_node(&node);
-    if (code == EXIT_DONE)
-        code = become_member(cli, &node, promotes, &votes);
-    if (code == EXIT_DONE)
-        code = host_mount(node.clients);
-    if (code == EXIT_DONE && !cli->json)
-        print_node(&node, votes);
-    if (code == EXIT_DONE && cli->json)
-        host_set_result(json_pack("{s:I, s:b, s:s}", "id", (json_int_t)node.id, "voter", (int)votes,
-                                  "mount", HOST_MOUNT_POINT));
+            node->id);
+    RETURN_IF_FAILED(host_start_node(node));
+    RETURN_IF_FAILED(become_member(cli, node, promotes, &votes));
+    RETURN_IF_FAILED(host_mount(node->clients));
+    if (!cli->json)
+        print_node(node, votes);
+    if (cli->json)
+        host_set_result(json_pack("{s:I, s:b, s:s}", "id", (json_int_t)node->id, "voter",
+                                  (int)votes, "mount", HOST_MOUNT_POINT));
+    return EXIT_DONE;
+}
+
+static int start_node(struct cli *cli, const struct cli_setup_options *opt, bool promotes)
+{
+    struct host_node node;
+    if (host_read_node(&node) < 0)
+        return cli_fail(EXIT_REFUSED, HOST_NODE_CONF " is invalid or incomplete");
+    int code = start_services(cli, opt, &node, promotes);
     cli->tls_dir = NULL; /* Borrowed from `node`, which is freed next. */
     host_node_deinit(&node);
     return code;

@@ -271,33 +271,27 @@ static void serve(int listener)
 int cli_cluster_serve(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     struct sigaction action = {.sa_handler = on_signal};
-    struct host_node node;
+    AUTO(host_node_deinit) struct host_node node = {0};
     struct address address;
     (void)options;
     (void)cli;
     (void)words;
     if (n != 1)
         return cli_fail(EXIT_USAGE, "cluster serve takes no arguments");
-    int code = host_need_root("cluster serve");
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(host_need_root("cluster serve"));
     if (host_read_node(&node) < 0)
         return cli_fail(EXIT_REFUSED, "this host has no node with certificates in " HOST_NODE_CONF);
-    code = invite_address(&node, &address);
-    int listener = code == EXIT_DONE ? join_listen(address.port) : -1;
-    if (code == EXIT_DONE && listener < 0)
-        code = cli_fail(EXIT_REFUSED, "cannot listen on port %u: %s", address.port,
+    RETURN_IF_FAILED(invite_address(&node, &address));
+    int listener = join_listen(address.port);
+    if (listener < 0)
+        return cli_fail(EXIT_REFUSED, "cannot listen on port %u: %s", address.port,
                         strerror(-listener));
-    if (code == EXIT_DONE) {
-        (void)sigaction(SIGTERM, &action, NULL);
-        (void)sigaction(SIGINT, &action, NULL);
-        LOG_INFO("accepting joins", "port=%u", address.port);
-        notify_systemd("READY=1");
-        serve(listener);
-        LOG_INFO("no longer accepting joins", "why=%s",
-                 stopped != 0 ? "stopped" : "no-word-is-good");
-        (void)close(listener);
-    }
-    host_node_deinit(&node);
-    return code;
+    (void)sigaction(SIGTERM, &action, NULL);
+    (void)sigaction(SIGINT, &action, NULL);
+    LOG_INFO("accepting joins", "port=%u", address.port);
+    notify_systemd("READY=1");
+    serve(listener);
+    LOG_INFO("no longer accepting joins", "why=%s", stopped != 0 ? "stopped" : "no-word-is-good");
+    (void)close(listener);
+    return EXIT_DONE;
 }

@@ -145,21 +145,22 @@ static int leave_roles(const struct cli *cli, enum identity_kind only, json_t *l
 {
     struct leaving_role roles[2];
     unsigned n = 0;
-    int code = only != IDENTITY_GATEWAY ? add_role(cli, IDENTITY_MOUNT, roles, &n) : EXIT_DONE;
-    if (code == EXIT_DONE && only != IDENTITY_MOUNT)
-        code = add_role(cli, IDENTITY_GATEWAY, roles, &n);
-    for (unsigned i = 0; i < n && code == EXIT_DONE; i++) {
+    if (only != IDENTITY_GATEWAY)
+        RETURN_IF_FAILED(add_role(cli, IDENTITY_MOUNT, roles, &n));
+    if (only != IDENTITY_MOUNT)
+        RETURN_IF_FAILED(add_role(cli, IDENTITY_GATEWAY, roles, &n));
+    for (unsigned i = 0; i < n; i++) {
         char uri[IDENTITY_URI_BYTES_MAX + 1];
         const char *name = identity_name(&roles[i].identity, uri);
-        code = leave_role(&roles[i]);
         (void)json_array_append_new(left, json_string(name));
-        if (code == EXIT_DONE && !cli->json)
+        RETURN_IF_FAILED(leave_role(&roles[i]));
+        if (!cli->json)
             (void)printf("This host is no longer %s.  %s\n", name,
                          roles[i].revokes ? "Its key is revoked, and the name is free."
                                           : "Its key was revoked before, or stays valid because "
                                             "another host has it too.");
     }
-    return code;
+    return EXIT_DONE;
 }
 
 /* Stop a removed node, and move its files away.  They are not deleted, because they may be the last copy of
@@ -168,15 +169,14 @@ static int retire_node(const struct cli *cli, const struct host_node *node, json
 {
     char old[] = "/var/lib/holdfast-old.XXXXXX";
     glob_t files = {0};
-    int code = host_stop_node(node);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(host_stop_node(node));
     (void)service_control(SERVICE_JOINS, "stop", NULL);
     if (mkdtemp(old) == NULL)
         return cli_fail(EXIT_CANT_WRITE, "cannot create %s: %s", old, strerror(errno));
     (void)glob("{" HOST_NODE_DATA "/*," HOST_CA_DIR "," HOST_POLICY "," HOST_ROOT_TLS
                "," HOST_NODE_TLS "," HOST_NODE_CONF "}",
                GLOB_BRACE, NULL, &files);
+    int code = EXIT_DONE;
     for (size_t i = 0; i < files.gl_pathc && code == EXIT_DONE; i++) {
         if (host_run((const char *const[]){"mv", files.gl_pathv[i], old, NULL}) != 0)
             code = cli_fail(EXIT_CANT_WRITE, "cannot move %s to %s: fix the error above and retry",
@@ -199,18 +199,16 @@ int cli_cluster_leave(struct cli *cli, const struct cli_options *options, int n,
     (void)options;
     if (n != 1 && only != IDENTITY_MOUNT && only != IDENTITY_GATEWAY)
         return cli_fail(EXIT_USAGE, "usage: holdfast cluster leave [mount|gateway]");
-    int code = host_need_root("cluster leave");
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(host_need_root("cluster leave"));
     bool has_node = only != IDENTITY_GATEWAY && host_has_node_config();
     if (has_node && !join_is_removed_node())
         return cli_fail(EXIT_REFUSED,
                         "cannot " PURPOSE
                         ": this host is a node.  First remove it with 'holdfast member remove ID', "
                         "or remove only its gateway with 'holdfast cluster leave gateway'");
-    json_t *left = json_array();
+    json_auto_t *left = json_array();
     int fd = cert_dirs(&(struct cli){0}, dirs) > 0 ? cert_lock() : -1;
-    code = leave_roles(cli, only, left);
+    int code = leave_roles(cli, only, left);
     struct host_node node = {0};
     if (code == EXIT_DONE && has_node && host_read_node(&node) == 0)
         code = retire_node(cli, &node, left);
@@ -219,11 +217,11 @@ int cli_cluster_leave(struct cli *cli, const struct cli_options *options, int n,
     bool changed = json_array_size(left) > 0;
     if (changed && cert_dirs(&(struct cli){0}, dirs) == 0)
         (void)service_control(SERVICE_RENEWAL, "disable", "--now");
-    if (code == EXIT_DONE && cli->json)
-        code = print_json(json_pack("{s:O, s:b}", "left", left, "changed", (int)changed));
-    else if (code == EXIT_DONE && !changed)
+    RETURN_IF_FAILED(code);
+    if (cli->json)
+        return print_json(json_pack("{s:O, s:b}", "left", left, "changed", (int)changed));
+    if (!changed)
         (void)printf("This host has no %s that has joined a cluster.\n",
                      n == 2 ? words[1] : "mount or gateway");
-    json_decref(left);
-    return code;
+    return EXIT_DONE;
 }

@@ -43,9 +43,9 @@ int backup_need_gnu_option(const char *program, const char *option, const char *
 {
     const char *const argv[] = {"sh",    "-c",   "\"$0\" \"$1\" --version >/dev/null 2>&1",
                                 program, option, NULL};
-    int code = host_need_program(program);
-    if (code != EXIT_DONE || host_run(argv) == 0)
-        return code;
+    RETURN_IF_FAILED(host_need_program(program));
+    if (host_run(argv) == 0)
+        return EXIT_DONE;
     return cli_fail(EXIT_REFUSED,
                     "cannot use this host's %s for backups: it does not support %s.  "
                     "Install GNU %s and retry",
@@ -78,11 +78,8 @@ json_t *backup_inspect_data(const char *dir)
 
 static int make_directory(struct backup *b)
 {
-    int code = backup_need_gnu_option("tar", "--force-local", "tar");
-    if (code == EXIT_DONE)
-        code = host_need_program("gzip");
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(backup_need_gnu_option("tar", "--force-local", "tar"));
+    RETURN_IF_FAILED(host_need_program("gzip"));
     b->scratch = secret_dir_create();
     if (b->scratch == NULL)
         return cli_fail(EXIT_CANT_WRITE, "cannot create a directory in /tmp: %s", strerror(errno));
@@ -308,30 +305,23 @@ static int write_archive(const struct cli *cli, const struct backup *b, const ch
 
 int cli_backup_save(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
-    struct backup b = {0};
     struct stat st;
     (void)options;
     if (n != 2 || words[1][0] == '\0' || strcmp(words[1], "-") == 0)
         return cli_fail(EXIT_USAGE, "usage: holdfast backup save FILE");
     if (lstat(words[1], &st) == 0 && !S_ISREG(st.st_mode))
         return cli_fail(EXIT_CANT_WRITE, "cannot replace %s: it is not a regular file", words[1]);
-    int code = host_need_root("backup save");
-    if (code == EXIT_DONE &&
-        (host_read_node(&b.node) < 0 || strcmp(b.node.tls, HOST_NODE_TLS) != 0))
-        code = cli_fail(
+    AUTO(backup_close) struct backup b = {0};
+    RETURN_IF_FAILED(host_need_root("backup save"));
+    if (host_read_node(&b.node) < 0 || strcmp(b.node.tls, HOST_NODE_TLS) != 0)
+        return cli_fail(
             EXIT_REFUSED,
             "cannot save a backup: this host has no node with certificates in " HOST_NODE_TLS
             ".  Run the command on a node, or save only the locks with 'holdfast snapshot save'");
-    if (code == EXIT_DONE)
-        code = make_directory(&b);
-    if (code == EXIT_DONE) {
-        free(cli->cluster);
-        cli->cluster = identities_known_addresses(HOST_NODE_TLS);
-        cli->tls_dir = access(HOST_ROOT_TLS, F_OK) == 0 ? HOST_ROOT_TLS : HOST_NODE_TLS;
-        code = snapshot_save(cli, "backup save", b.snapshot, false);
-    }
-    if (code == EXIT_DONE)
-        code = write_archive(cli, &b, words[1]);
-    backup_close(&b);
-    return code;
+    RETURN_IF_FAILED(make_directory(&b));
+    free(cli->cluster);
+    cli->cluster = identities_known_addresses(HOST_NODE_TLS);
+    cli->tls_dir = access(HOST_ROOT_TLS, F_OK) == 0 ? HOST_ROOT_TLS : HOST_NODE_TLS;
+    RETURN_IF_FAILED(snapshot_save(cli, "backup save", b.snapshot, false));
+    return write_archive(cli, &b, words[1]);
 }

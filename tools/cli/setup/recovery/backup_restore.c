@@ -163,12 +163,11 @@ static int install(const char *from, const char *to)
 {
     /* Unlike -a, these options do not copy the SELinux labels of /tmp. */
     const char *const argv[] = {"cp", "-dpRT", "--backup=numbered", "--", from, to, NULL};
-    char *parent = xstrdup(to);
-    int code = host_make_dir(dirname(parent), 0755);
-    free(parent);
-    if (code != EXIT_DONE || access(from, F_OK) < 0 ||
+    AUTO_FREE char *parent = xstrdup(to);
+    RETURN_IF_FAILED(host_make_dir(dirname(parent), 0755));
+    if (access(from, F_OK) < 0 ||
         (host_run(argv) == 0 && host_run((const char *const[]){"sync", "-f", to, NULL}) == 0))
-        return code;
+        return EXIT_DONE;
     return cli_fail(EXIT_CANT_WRITE, "cannot restore %s: fix the error above and retry", to);
 }
 
@@ -188,15 +187,14 @@ static int install_configuration(const struct backup *b)
     (void)snprintf(from, sizeof from, "%s" HOST_NODE_CONF, b->dir);
     (void)snprintf(conf, sizeof conf, "%s/node.conf", b->dir);
     (void)rename(from, conf);
-    int code = EXIT_DONE;
-    for (unsigned i = 0; paths[i] != NULL && code == EXIT_DONE; i++) {
+    for (unsigned i = 0; paths[i] != NULL; i++) {
         (void)snprintf(from, sizeof from, "%s/%s", b->dir, paths[i]);
         if (paths[i] != b->node.policy || access(paths[i], F_OK) < 0)
-            code = install(from, paths[i]);
+            RETURN_IF_FAILED(install(from, paths[i]));
     }
-    if (code == EXIT_DONE && symlink("tls", HOST_ROOT_TLS) < 0 && errno != EEXIST)
-        code = cli_fail(EXIT_CANT_WRITE, "cannot create " HOST_ROOT_TLS ": %s", strerror(errno));
-    return code == EXIT_DONE ? install(conf, HOST_NODE_CONF) : code;
+    if (symlink("tls", HOST_ROOT_TLS) < 0 && errno != EEXIST)
+        return cli_fail(EXIT_CANT_WRITE, "cannot create " HOST_ROOT_TLS ": %s", strerror(errno));
+    return install(conf, HOST_NODE_CONF);
 }
 
 /* The restored registry omits the former members, whose certificates stay valid.  Copies in the CA
@@ -204,52 +202,57 @@ static int install_configuration(const struct backup *b)
 static int record_former_members(const struct backup *b)
 {
     const json_t *rows = json_object_get(b->state, "identities");
-    int code = EXIT_DONE;
-    for (size_t i = 0; i < json_array_size(rows) && code == EXIT_DONE; i++) {
+    for (size_t i = 0; i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
         if (strncmp(cert_string(row, "name"), "node/", strlen("node/")) == 0 &&
             access(HOST_CA_DIR, F_OK) == 0)
-            code = cert_record_one(cert_string(row, "certificate"));
+            RETURN_IF_FAILED(cert_record_one(cert_string(row, "certificate")));
     }
-    return code;
+    return EXIT_DONE;
+}
+
+/* Stop the node, and build its new data next to the old. */
+static int prepare_data(struct backup_restore *r)
+{
+    char wait[32];
+    (void)snprintf(wait, sizeof wait, "%" PRIu64 "ms", r->opt->wait_ms);
+    RETURN_IF_FAILED(host_stop_node(r->node)); /* Also keeps the node from starting at boot. */
+    if (r->own.id == 0) {
+        RETURN_IF_FAILED(backup_drop_unknown_owners(&r->backup));
+        RETURN_IF_FAILED(install_configuration(&r->backup));
+    }
+    RETURN_IF_FAILED(record_former_members(&r->backup));
+    if (host_data_swap_begun())
+        RETURN_IF_FAILED(host_data_swap_keeping_old());
+    RETURN_IF_FAILED(
+        host_data_restore(r->node, r->backup.snapshot, r->opt->wait_given ? wait : NULL));
+    return need_no_old_node(r);
 }
 
 static int replace_data(struct backup_restore *r)
 {
-    char wait[32];
-    (void)snprintf(wait, sizeof wait, "%" PRIu64 "ms", r->opt->wait_ms);
-    int code = host_stop_node(r->node); /* Also keeps the node from starting at boot. */
-    if (code == EXIT_DONE && r->own.id == 0)
-        code = backup_drop_unknown_owners(&r->backup);
-    if (code == EXIT_DONE && r->own.id == 0)
-        code = install_configuration(&r->backup);
-    if (code == EXIT_DONE)
-        code = record_former_members(&r->backup);
-    if (code == EXIT_DONE && host_data_swap_begun())
-        code = host_data_swap_keeping_old();
-    if (code == EXIT_DONE)
-        code = host_data_restore(r->node, r->backup.snapshot, r->opt->wait_given ? wait : NULL);
-    if (code == EXIT_DONE)
-        code = need_no_old_node(r);
-    if (code == EXIT_DONE)
-        code = host_data_swap_keeping_old();
-    else
+    int code = prepare_data(r);
+    if (code != EXIT_DONE) {
         (void)host_data_abort();
-    return code == EXIT_DONE ? cert_write(HOST_NODE_DATA, UNFINISHED, r->index, 0600) : code;
+        return code;
+    }
+    RETURN_IF_FAILED(host_data_swap_keeping_old());
+    return cert_write(HOST_NODE_DATA, UNFINISHED, r->index, 0600);
+}
+
+static int check_and_confirm(struct backup_restore *r)
+{
+    RETURN_IF_FAILED(check_old_nodes(r));
+    if (r->own.id == 0)
+        RETURN_IF_FAILED(backup_need_gnu_option("cp", "--backup=numbered", "coreutils"));
+    return confirm(r);
 }
 
 static int restore(struct backup_restore *r)
 {
-    int code = check_old_nodes(r);
-    if (code == EXIT_DONE && r->own.id == 0)
-        code = backup_need_gnu_option("cp", "--backup=numbered", "coreutils");
-    if (code == EXIT_DONE)
-        code = confirm(r);
-    if (code == EXIT_DONE)
-        code = host_make_data();
-    if (code != EXIT_DONE)
-        return code;
-    int fd = open(HOST_NODE_DATA, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    RETURN_IF_FAILED(check_and_confirm(r));
+    RETURN_IF_FAILED(host_make_data());
+    int code, fd = open(HOST_NODE_DATA, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0 || flock(fd, LOCK_EX | LOCK_NB) < 0)
         code = cli_fail(EXIT_REFUSED, "cannot lock " HOST_NODE_DATA ": another restore is running");
     else
@@ -263,69 +266,62 @@ static int start_services(struct backup_restore *r)
 {
     struct cli *cli = r->cli;
     const struct host_node *node = r->node;
-    char *member = xasprintf("%" PRIu64 "=%s,%s", node->id, node->raft, node->client);
-    int code = host_set_members((const char *const[]){member, NULL}, false);
-    free(member);
+    AUTO_FREE char *member = xasprintf("%" PRIu64 "=%s,%s", node->id, node->raft, node->client);
+    RETURN_IF_FAILED(host_set_members((const char *const[]){member, NULL}, false));
     free(cli->cluster);
     cli->cluster = xstrdup(node->client);
     cli->tls_dir = NULL;
-    if (code == EXIT_DONE && cert_has_expired(cli))
-        code = cert_renew(cli, &(struct cli_admin_options){.force = true});
-    if (code == EXIT_DONE)
-        code = host_start_node(node);
+    if (cert_has_expired(cli))
+        RETURN_IF_FAILED(cert_renew(cli, &(struct cli_admin_options){.force = true}));
+    RETURN_IF_FAILED(host_start_node(node));
     cli->tls_dir = node->tls;
-    if (code == EXIT_DONE)
-        code = cli_connect(cli, false);
-    if (code == EXIT_DONE)
-        code = cli_need_quorum(cli, "backup restore");
+    RETURN_IF_FAILED(cli_connect(cli, false));
+    RETURN_IF_FAILED(cli_need_quorum(cli, "backup restore"));
     cli->tls_dir = NULL;
-    if (code == EXIT_DONE && access(HOST_MOUNT_CONF, F_OK) == 0) {
+    if (access(HOST_MOUNT_CONF, F_OK) == 0) {
         host_mount_add_node(node->client);
-        code = host_mount(NULL);
+        RETURN_IF_FAILED(host_mount(NULL));
     }
-    if (code == EXIT_DONE && access(HOST_GATEWAY_TLS, F_OK) == 0 &&
-        host_has_program("holdfast-gateway") && getpwnam(HOST_GATEWAY_USER) != NULL)
-        code = host_start_gateway();
-    return code == EXIT_DONE ? cert_enable_renewal(cli) : code;
+    if (access(HOST_GATEWAY_TLS, F_OK) == 0 && host_has_program("holdfast-gateway") &&
+        getpwnam(HOST_GATEWAY_USER) != NULL)
+        RETURN_IF_FAILED(host_start_gateway());
+    return cert_enable_renewal(cli);
+}
+
+static void restore_deinit(struct backup_restore *r)
+{
+    r->cli->tls_dir = NULL; /* It may be borrowed from the node, which is freed next. */
+    json_decref(r->old_nodes);
+    host_node_deinit(&r->own);
+    backup_close(&r->backup);
 }
 
 int cli_backup_restore(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
-    struct backup_restore r = {.cli = cli, .opt = &options->setup};
     if (n != 2)
         return cli_fail(EXIT_USAGE,
                         "usage: holdfast backup restore FILE [--wait DURATION] [--yes]");
+    AUTO(restore_deinit) struct backup_restore r = {.cli = cli, .opt = &options->setup};
     (void)umask(022); /* The services run as other users, and must read the new files. */
-    int code = host_need_root("backup restore");
-    if (code == EXIT_DONE)
-        code = host_need_user(HOST_NODE_USER);
-    if (code == EXIT_DONE)
-        code = backup_open(words[1], &r.backup);
-    if (code == EXIT_DONE)
-        code = choose_node(&r);
+    RETURN_IF_FAILED(host_need_root("backup restore"));
+    RETURN_IF_FAILED(host_need_user(HOST_NODE_USER));
+    RETURN_IF_FAILED(backup_open(words[1], &r.backup));
+    RETURN_IF_FAILED(choose_node(&r));
     (void)snprintf(r.index, sizeof r.index, "%lld\n", cert_integer(r.backup.state, "index"));
-    char *unfinished = cert_read(HOST_NODE_DATA, UNFINISHED);
-    if (code == EXIT_DONE && unfinished != NULL && strcmp(unfinished, r.index) == 0 &&
-        join_node_runs(r.node))
+    AUTO_FREE char *unfinished = cert_read(HOST_NODE_DATA, UNFINISHED);
+    if (unfinished != NULL && strcmp(unfinished, r.index) == 0 && join_node_runs(r.node))
         (void)printf(
             "An earlier attempt has restored the data.  Starting the remaining services.\n");
-    else if (code == EXIT_DONE)
-        code = restore(&r);
-    if (code == EXIT_DONE)
-        code = start_services(&r);
-    if (code == EXIT_DONE) {
-        (void)unlink(HOST_NODE_DATA "/" UNFINISHED);
-        (void)printf("The restore is complete, and locks can be acquired.\n\n"
-                     "On each other node, run as root:\n\n"
-                     "    holdfast cluster join %s\n\n"
-                     "A host that was reinstalled or has a newer CA needs a join token instead.\n"
-                     "For each node that does not return, run 'holdfast cert revoke node/ID'.\n"
-                     "Then check 'holdfast cert list', and take a new backup.\n",
-                     r.node->client);
-    }
-    free(unfinished);
-    json_decref(r.old_nodes);
-    host_node_deinit(&r.own);
-    backup_close(&r.backup);
-    return code;
+    else
+        RETURN_IF_FAILED(restore(&r));
+    RETURN_IF_FAILED(start_services(&r));
+    (void)unlink(HOST_NODE_DATA "/" UNFINISHED);
+    (void)printf("The restore is complete, and locks can be acquired.\n\n"
+                 "On each other node, run as root:\n\n"
+                 "    holdfast cluster join %s\n\n"
+                 "A host that was reinstalled or has a newer CA needs a join token instead.\n"
+                 "For each node that does not return, run 'holdfast cert revoke node/ID'.\n"
+                 "Then check 'holdfast cert list', and take a new backup.\n",
+                 r.node->client);
+    return EXIT_DONE;
 }

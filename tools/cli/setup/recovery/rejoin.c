@@ -133,32 +133,24 @@ static int change(struct cli *cli,
                   const struct host_node *node,
                   const struct node_report *there)
 {
-    char *aside = NULL, *clients = NULL;
-    int code = need_no_quorum(cli, node);
-    if (code == EXIT_DONE) {
-        join_commit();
-        code = host_stop_node(node);
-    }
-    if (code == EXIT_DONE) { /* The old data can know later revocations, even of this node. */
-        revocations_recover(HOST_NODE_DATA);
-        revocations_sync(there->address);
-        if (join_is_barred(IDENTITY_NODE, there->address))
-            code = join_fail_barred(IDENTITY_NODE);
-    }
+    AUTO_FREE char *aside = NULL, *clients = NULL;
+    RETURN_IF_FAILED(need_no_quorum(cli, node));
+    join_commit();
+    RETURN_IF_FAILED(host_stop_node(node));
+    /* The old data can know later revocations, even of this node. */
+    revocations_recover(HOST_NODE_DATA);
+    revocations_sync(there->address);
+    if (join_is_barred(IDENTITY_NODE, there->address))
+        return join_fail_barred(IDENTITY_NODE);
     /* Change the options before moving the data aside, so that the empty node cannot bootstrap a
      * new cluster. */
-    if (code == EXIT_DONE)
-        code = change_options(opt, node, there->reply, &clients);
-    if (code == EXIT_DONE)
-        code = host_data_move_aside(&aside);
-    if (code == EXIT_DONE)
-        host_mount_set_nodes(clients);
-    if (code == EXIT_DONE && !cli->json)
+    RETURN_IF_FAILED(change_options(opt, node, there->reply, &clients));
+    RETURN_IF_FAILED(host_data_move_aside(&aside));
+    host_mount_set_nodes(clients);
+    if (!cli->json)
         (void)printf("The old cluster's data is in %s: remove it when it is no longer needed.\n",
                      aside);
-    free(clients);
-    free(aside);
-    return code;
+    return EXIT_DONE;
 }
 
 static int check_machine(const struct cli_setup_options *opt, struct host_node *ret_node)
@@ -167,15 +159,13 @@ static int check_machine(const struct cli_setup_options *opt, struct host_node *
         return cli_fail(
             EXIT_USAGE,
             "--name and --port apply only with a join token: this host keeps its addresses");
-    int code = host_need_root("cluster join");
-    if (code == EXIT_DONE && host_read_node(ret_node) < 0)
-        code = cli_fail(
+    RETURN_IF_FAILED(host_need_root("cluster join"));
+    if (host_read_node(ret_node) < 0)
+        return cli_fail(
             EXIT_REFUSED,
             "this host has no node with certificates in " HOST_NODE_CONF
             ".  A new node needs a join token: run 'holdfast cluster invite node' in that cluster");
-    if (code == EXIT_DONE)
-        code = host_need_standard_setup(ret_node);
-    return code;
+    return host_need_standard_setup(ret_node);
 }
 
 /* Record the node's key again, which a take-over or restore has dropped.  The cluster requires a
@@ -203,6 +193,27 @@ static void record_node(struct cli *cli, const struct host_node *node, const cha
     free(pem);
 }
 
+/* Point this host's node at the cluster of the node `there`, unless it already belongs to it. */
+static int move_node(struct cli *cli,
+                     const struct cli_setup_options *opt,
+                     const struct host_node *node,
+                     const struct node_report *there,
+                     const char *address)
+{
+    bool is_there = false;
+    if (there->status == NULL && join_is_barred(IDENTITY_NODE, address))
+        return join_fail_barred(IDENTITY_NODE);
+    if (there->status == NULL)
+        return cli_fail(EXIT_UNAVAILABLE, "no node responds at %s: %s", address, there->error);
+    else if (there->status->leader_id == 0)
+        return cli_fail(EXIT_UNAVAILABLE, "the node at %s has no leader: %s", address,
+                        there->status->reason);
+    RETURN_IF_FAILED(find_place(cli, node, there, &is_there));
+    if (!is_there)
+        RETURN_IF_FAILED(change(cli, opt, node, there));
+    return EXIT_DONE;
+}
+
 int rejoin_cluster(struct cli *cli, const struct cli_setup_options *opt, const char *address)
 {
     struct host_node node = {0};
@@ -217,19 +228,7 @@ int rejoin_cluster(struct cli *cli, const struct cli_setup_options *opt, const c
         return code;
     }
     struct nodes_report *s = query_nodes_at(cli, address);
-    const struct node_report *there = &s->nodes[0];
-    bool is_there = false;
-    if (there->status == NULL && join_is_barred(IDENTITY_NODE, address))
-        code = join_fail_barred(IDENTITY_NODE);
-    else if (there->status == NULL)
-        code = cli_fail(EXIT_UNAVAILABLE, "no node responds at %s: %s", address, there->error);
-    else if (there->status->leader_id == 0)
-        code = cli_fail(EXIT_UNAVAILABLE, "the node at %s has no leader: %s", address,
-                        there->status->reason);
-    if (code == EXIT_DONE)
-        code = find_place(cli, &node, there, &is_there);
-    if (code == EXIT_DONE && !is_there)
-        code = change(cli, opt, &node, there);
+    code = move_node(cli, opt, &node, &s->nodes[0], address);
     query_nodes_free(s);
     if (code == EXIT_DONE)
         code = join_start_node(cli, opt);

@@ -207,18 +207,17 @@ static char *find_open_ports(const struct take_over *t, bool only_clients)
  * role may be out of date. */
 static int need_closed_ports(const struct take_over *t, const struct nodes_report *s)
 {
-    char *open = find_open_ports(t, false), *rest = open, *address;
-    int code = EXIT_DONE;
-    while (code == EXIT_DONE && (address = strsep(&rest, ",")) != NULL)
+    AUTO_FREE char *open = find_open_ports(t, false);
+    char *rest = open, *address;
+    while ((address = strsep(&rest, ",")) != NULL)
         if (!is_harmless(t, s, address))
-            code = cli_fail(EXIT_REFUSED,
+            return cli_fail(EXIT_REFUSED,
                             "cannot take over: the node at %s accepts connections and may be a "
                             "voter, so two clusters could grant the same locks.  Run 'holdfast "
                             "doctor' here for the cause.  If the quorum is really lost, stop that "
                             "node (%s) and any proxy in front of it, and retry",
                             address, advice_stop_other_node());
-    free(open);
-    return code;
+    return EXIT_DONE;
 }
 
 /* Fail if an old voter is back, or if another standby has taken over. */
@@ -248,16 +247,13 @@ static int check_other_members(struct take_over *t)
     for (size_t i = 0; i < own->n_members; i++)
         if (own->members[i]->node_id != t->node.id)
             add_ports(t, own->members[i]->raft_address, own->members[i]->client_address);
-    int code = need_closed_ports(t, t->report);
-    if (code != EXIT_DONE)
-        return code;
+    RETURN_IF_FAILED(need_closed_ports(t, t->report));
     /* The mount of a removed node keeps working, so it knows the members that joined later. */
-    char *known = identities_known_addresses(HOST_MOUNT_TLS), *open = probe_listeners(known);
+    AUTO_FREE char *known = identities_known_addresses(HOST_MOUNT_TLS);
+    AUTO_FREE char *open = probe_listeners(known);
     if (open != NULL && join_is_barred(IDENTITY_NODE, open))
-        code = cli_fail(EXIT_REFUSED, REMOVED);
-    free(open);
-    free(known);
-    return code;
+        return cli_fail(EXIT_REFUSED, REMOVED);
+    return EXIT_DONE;
 }
 
 /* Add the ports of the members that note_members() has saved. */
@@ -294,36 +290,41 @@ static int note_members(struct take_over *t)
     return code;
 }
 
+static int check_and_confirm(struct take_over *t)
+{
+    if (!join_node_runs(&t->node))
+        RETURN_IF_FAILED(host_start_node(&t->node));
+    RETURN_IF_FAILED(join_query_members(t->cli, &t->node, &t->report));
+    if (t->report == NULL)
+        return cli_fail(EXIT_REFUSED, "this host's node is not a member of any cluster yet");
+    RETURN_IF_FAILED(check_safe(t));
+    RETURN_IF_FAILED(check_other_members(t));
+    RETURN_IF_FAILED(confirm(t));
+    return note_members(t);
+}
+
+/* Stop the node, and build its new data next to the old. */
+static int prepare_data(struct take_over *t)
+{
+    char wait[32];
+    (void)snprintf(wait, sizeof wait, "%" PRIu64 "ms", t->opt->wait_ms);
+    RETURN_IF_FAILED(host_stop_node(&t->node));
+    RETURN_IF_FAILED(host_data_make(&t->node, t->opt->wait_given ? wait : NULL));
+    RETURN_IF_FAILED(need_no_voters(t));
+    /* A supervisor may have started the node during the wait. */
+    return host_stop_node(&t->node);
+}
+
 /* Run the safety checks of a take-over and create the new cluster's data, without moving it into
  * place. */
 static int prepare(struct take_over *t)
 {
-    char wait[32];
-    int code = join_node_runs(&t->node) ? EXIT_DONE : host_start_node(&t->node);
-    if (code == EXIT_DONE)
-        code = join_query_members(t->cli, &t->node, &t->report);
-    if (code == EXIT_DONE && t->report == NULL)
-        return cli_fail(EXIT_REFUSED, "this host's node is not a member of any cluster yet");
-    if (code == EXIT_DONE)
-        code = check_safe(t);
-    if (code == EXIT_DONE)
-        code = check_other_members(t);
-    if (code == EXIT_DONE)
-        code = confirm(t);
-    if (code == EXIT_DONE)
-        code = note_members(t);
+    int code = check_and_confirm(t);
     /* Removes the signal handlers, so that a signal aborts the next steps. */
     cli_disconnect(t->cli);
     if (code != EXIT_DONE)
         return code;
-    (void)snprintf(wait, sizeof wait, "%" PRIu64 "ms", t->opt->wait_ms);
-    code = host_stop_node(&t->node);
-    if (code == EXIT_DONE)
-        code = host_data_make(&t->node, t->opt->wait_given ? wait : NULL);
-    if (code == EXIT_DONE)
-        code = need_no_voters(t);
-    if (code == EXIT_DONE) /* A supervisor may have started the node during the wait. */
-        code = host_stop_node(&t->node);
+    code = prepare_data(t);
     if (code == EXIT_DONE)
         return code;
     (void)host_data_abort();
@@ -364,41 +365,41 @@ static void print_next(const struct host_node *node)
 
 static int finish(struct take_over *t)
 {
-    char *member = xasprintf("%" PRIu64 "=%s,%s", t->node.id, t->node.raft, t->node.client);
+    AUTO_FREE char *member =
+        xasprintf("%" PRIu64 "=%s,%s", t->node.id, t->node.raft, t->node.client);
     const char *const members[] = {member, NULL};
-    int code = host_data_swap();
-    if (code == EXIT_DONE)
-        code = host_start_node(&t->node);
+    RETURN_IF_FAILED(host_data_swap());
+    RETURN_IF_FAILED(host_start_node(&t->node));
     /* Replace the member list in node.conf only now, because an interrupted take-over needs the old
      * list to resume. */
-    if (code == EXIT_DONE)
-        code = host_set_members(members, false);
-    if (code == EXIT_DONE)
-        host_mount_set_nodes(t->node.client);
-    free(member);
+    RETURN_IF_FAILED(host_set_members(members, false));
+    host_mount_set_nodes(t->node.client);
     free(t->cli->cluster);
     t->cli->cluster = xstrdup(t->node.client);
-    if (code == EXIT_DONE)
-        code = cli_connect(t->cli, false);
-    if (code == EXIT_DONE)
-        code = cli_need_quorum(t->cli, "cluster take-over");
-    if (code == EXIT_DONE) {
-        print_next(&t->node);
-        code = host_data_remove_old();
-    }
-    return code;
+    RETURN_IF_FAILED(cli_connect(t->cli, false));
+    RETURN_IF_FAILED(cli_need_quorum(t->cli, "cluster take-over"));
+    print_next(&t->node);
+    return host_data_remove_old();
 }
 
 static int check_machine(struct host_node *ret_node)
 {
-    int code = host_need_root("cluster take-over");
-    if (code == EXIT_DONE)
-        code = host_need_program("holdfastd");
-    if (code == EXIT_DONE && host_read_node(ret_node) < 0)
-        code = cli_fail(EXIT_REFUSED, "this host has no node with certificates in " HOST_NODE_CONF
+    RETURN_IF_FAILED(host_need_root("cluster take-over"));
+    RETURN_IF_FAILED(host_need_program("holdfastd"));
+    if (host_read_node(ret_node) < 0)
+        return cli_fail(EXIT_REFUSED, "this host has no node with certificates in " HOST_NODE_CONF
                                       ".  For a node that was set up manually, see --restore and "
                                       "--take-over in holdfastd(8)");
-    return code == EXIT_DONE ? host_need_standard_setup(ret_node) : code;
+    return host_need_standard_setup(ret_node);
+}
+
+static int take_over(struct take_over *t)
+{
+    RETURN_IF_FAILED(check_machine(&t->node));
+    t->cli->tls_dir = t->node.tls;
+    RETURN_IF_FAILED(cli_load_tls(t->cli));
+    RETURN_IF_FAILED(host_data_swap_begun() ? resume(t) : prepare(t));
+    return finish(t);
 }
 
 int cli_cluster_take_over(struct cli *cli, const struct cli_options *options, int n, char **words)
@@ -408,15 +409,7 @@ int cli_cluster_take_over(struct cli *cli, const struct cli_options *options, in
     if (n != 1)
         return cli_fail(EXIT_USAGE, "cluster take-over takes no arguments");
     t.ports = json_object();
-    int code = check_machine(&t.node);
-    if (code == EXIT_DONE) {
-        cli->tls_dir = t.node.tls;
-        code = cli_load_tls(cli);
-    }
-    if (code == EXIT_DONE)
-        code = host_data_swap_begun() ? resume(&t) : prepare(&t);
-    if (code == EXIT_DONE)
-        code = finish(&t);
+    int code = take_over(&t);
     if (t.report != NULL)
         query_nodes_free(t.report);
     cli->tls_dir = NULL; /* Borrowed from t.node, which is freed next. */
