@@ -156,6 +156,8 @@ struct fs {
     /* Waiters for a lock on a pinned lease that `wake_timer` will start again. */
     TAILQ_HEAD(, lock_request) woken_requests;
     uv_timer_t wake_timer;
+    /* Called when an owner unlocks a pinned lease, so that owners do not depend on requests. */
+    void (*wake_lease_waiters)(struct fs *fs, struct lease *lease);
     unsigned n_tree_checks; /* Deadlock checks in flight (fs/flock/tree_deadlock.h). */
     uint64_t n_lock_owners_made;
     /* Locks and leases that may have been lost and must be checked with the cluster. */

@@ -101,6 +101,7 @@ void fs_init(struct fs *fs,
     TAILQ_INIT(&fs->woken_requests);
     (void)uv_timer_init(loop, &fs->wake_timer); /* Never fails. */
     fs->wake_timer.data = fs;
+    fs->wake_lease_waiters = lease_lock_wake;
     fs->loss = (struct loss_hooks){control_lock_lost, control_lease_lost, poll_wake, fence_change};
     fs->fences = fence_state_new(fs);
     fs->grace.on_kill = job_signal_kill_overdue;

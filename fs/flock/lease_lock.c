@@ -12,7 +12,7 @@ bool lease_lock_is_lost(const struct handle *h)
 {
     const struct lock_owner *l;
     LIST_FOREACH(l, &h->lock_owners, in_handle) {
-        if (lease_lock_is_held(l) && l->adopted->lost)
+        if (lock_owner_locks_lease(l) && l->adopted->lost)
             return true;
     }
     return false;
@@ -79,22 +79,6 @@ void lease_lock_adopt(struct lock_owner *l, struct lease *lease)
         auto_renew_lock_changed(lease);
 }
 
-void lease_lock_end(struct lock_owner *l)
-{
-    struct lease *lease = l->adopted;
-    if (!lease_lock_is_held(l))
-        return;
-    lock_owner_set(l, 0, RANGE_END, RANGE_NONE);
-    l->ranges.counter = &l->file->fs->n_held[l->kind];
-    l->adopted = NULL;
-    lease->n_adopters--;
-    LIST_REMOVE(l, in_lease);
-    if (!lease_is_locked(lease))
-        auto_renew_lock_changed(lease);
-    lease_lock_wake(l->file->fs, lease);
-    lease_unref(lease);
-}
-
 static void on_wake_timer(uv_timer_t *timer)
 {
     struct fs *fs = timer->data;
@@ -141,7 +125,7 @@ static void unlock(struct lock_request *r)
     struct lock_owner *l = r->lock_owner;
     lock_owner_set(l, r->want.start, r->want.end, RANGE_NONE);
     if (l->ranges.n == 0)
-        lease_lock_end(l);
+        lock_owner_unlock_lease(l);
     else
         lease_lock_wake(lock_request_fs(r), l->adopted);
 }
@@ -161,7 +145,7 @@ static void lock(struct lock_request *r, struct lease *lease)
         return;
     }
     if (l->kind == LOCK_OWNER_FLOCK) /* Like Linux, drop the old lock first: see flock(2). */
-        lease_lock_end(l);
+        lock_owner_unlock_lease(l);
     if (!r->want.sleep) {
         lock_request_finish(r, EAGAIN);
         return;
@@ -185,7 +169,7 @@ static bool may_adopt(const struct lock_request *r)
 bool lease_lock_begin(struct lock_request *r)
 {
     const struct lock_owner *l = r->lock_owner;
-    struct lease *lease = lease_lock_is_held(l) ? l->adopted : NULL;
+    struct lease *lease = lock_owner_locks_lease(l) ? l->adopted : NULL;
     if (lease == NULL && lock_request_fs(r)->leases.n_live > 0 && may_adopt(r))
         lease = lease_lock_find_lease(r->handle, r->request.caller.uid, r->process);
     if (lease == NULL)

@@ -9,11 +9,6 @@
 
 #include "fs/flock/request.h"
 
-static inline bool lease_lock_is_held(const struct lock_owner *l)
-{
-    return l->adopted != NULL && l->adopted->use == LEASE_PINNED;
-}
-
 /* Return true if the descriptor has a lock on a lease that was lost, rather than released. */
 bool lease_lock_is_lost(const struct handle *h);
 
@@ -36,9 +31,8 @@ bool lease_lock_begin(struct lock_request *r);
 /* Remove a request from the waiters of a lease, if it is one. */
 void lease_lock_stop_waiting(struct lock_request *r);
 
-/* Let the lease back the ranges of a lock owner, or stop doing so. */
+/* Let the lease back the ranges of a lock owner, until lock_owner_unlock_lease(). */
 void lease_lock_adopt(struct lock_owner *l, struct lease *lease);
-void lease_lock_end(struct lock_owner *l);
 
 /* Start the lease's waiters again, a few in each later turn of the event loop. */
 void lease_lock_wake(struct fs *fs, struct lease *lease);

@@ -4,7 +4,6 @@
 #include "fs/compat/flock/lease_adoption.h"
 #include "fs/core/reply.h"
 #include "fs/core/target.h"
-#include "fs/flock/lease_lock.h"
 #include "fs/flock/lock_owner_ranges.h"
 #include "fs/flock/lock_owner_record.h"
 #include "fs/flock/owner_index.h"
@@ -96,7 +95,7 @@ static struct lock_owner *lock_owner_find_fcntl(const struct handle *h, uint64_t
         return NULL;
     LIST_FOREACH(l, &f->fcntl, in_fcntl) {
         bool is_lost = (l->lost && l->notice != NOTICE_NONE) ||
-                       (lease_lock_is_held(l) && lease_is_over(l->adopted));
+                       (lock_owner_locks_lease(l) && lease_is_over(l->adopted));
         if (l->kernel_owner == kernel_owner && (has_used(l, h) || !(h->lost || is_lost)))
             return l;
     }
@@ -304,10 +303,26 @@ void lock_owner_uncover(struct lock_owner *l)
     lock_owner_reset_text(l);
 }
 
+void lock_owner_unlock_lease(struct lock_owner *l)
+{
+    struct lease *lease = l->adopted;
+    if (!lock_owner_locks_lease(l))
+        return;
+    lock_owner_set(l, 0, RANGE_END, RANGE_NONE);
+    l->ranges.counter = &l->file->fs->n_held[l->kind];
+    l->adopted = NULL;
+    lease->n_adopters--;
+    LIST_REMOVE(l, in_lease);
+    if (!lease_is_locked(lease))
+        auto_renew_lock_changed(lease);
+    l->file->fs->wake_lease_waiters(l->file->fs, lease);
+    lease_unref(lease);
+}
+
 void lock_owner_detach(struct lock_owner *l)
 {
     assert(l->handle != NULL);
-    lease_lock_end(l);
+    lock_owner_unlock_lease(l);
     byte_ranges_uncount(&l->ranges);
     file_leave(l);
     LIST_REMOVE(l, in_handle);
@@ -339,7 +354,7 @@ void lock_owner_unref(struct lock_owner *l)
         return;
     /* Each pending request holds a reference, and so does an owner that shares this one's hold. */
     assert(TAILQ_EMPTY(&l->requests) && l->covers == NULL);
-    lease_lock_end(l);
+    lock_owner_unlock_lease(l);
     saved_end(&l->file->fs->saved, &l->saved);
     lock_owner_set_text(l, NULL);
     if (l->adopted != NULL) {

@@ -269,6 +269,15 @@ void lock_owner_cover(struct lock_owner *l, struct lock_owner *on);
  * shares none. */
 void lock_owner_uncover(struct lock_owner *l);
 
+/* Return true if a pinned lease backs the owner's locks (lease_lock.h). */
+static inline bool lock_owner_locks_lease(const struct lock_owner *l)
+{
+    return l->adopted != NULL && l->adopted->use == LEASE_PINNED;
+}
+
+/* Drop the owner's locks on a pinned lease, if it has any. */
+void lock_owner_unlock_lease(struct lock_owner *l);
+
 /* Remove a lock owner from its file and handle. Pending requests keep it allocated. */
 void lock_owner_detach(struct lock_owner *l);
 

@@ -1,9 +1,83 @@
 #include "fs/flock/lock_owner_record.h"
 
 #include "fs/flock/lock_owner_ranges.h"
-#include "fs/flock/request.h"
+#include "fs/flock/request_internal.h"
 #include "fs/state/record_fields.h"
 #include "raftstore/wire/pack.h"
+
+#include <stdlib.h>
+
+/* A lock owner's requests that are still in progress although the kernel no longer waits for them,
+ * in the form that its saved record uses. */
+struct saved_orphans {
+    size_t n;
+    Saved__Orphan **list;
+    struct {
+        Saved__Orphan orphan;
+        Saved__Range want;
+    } all[];
+};
+
+static enum saved_step saved_step(const struct lock_request *r)
+{
+    switch (r->step) {
+    case STEP_TRY_UPGRADE:
+    case STEP_ACQUIRE:
+        return SAVED_STEP_ACQUIRE;
+    case STEP_AWAIT_RESTART:
+        return SAVED_STEP_AWAIT_RESTART;
+    case STEP_WAIT_FOR_CANCEL:
+    case STEP_DROP_SHARED:
+    case STEP_UNLOCK:
+        return SAVED_STEP_RELEASE;
+    default:
+        return SAVED_STEP_UNDO;
+    }
+}
+
+static void fill_orphan(const struct lock_request *r, Saved__Orphan *m, Saved__Range *want)
+{
+    *want = saved_range(r->want.start, r->want.end, r->want.mode);
+    *m = (Saved__Orphan)SAVED__ORPHAN__INIT;
+    m->step = (uint32_t)saved_step(r);
+    m->want = want;
+    m->sleeps = r->want.sleep && r->step != STEP_TRY_UPGRADE;
+    /* A downgrade cannot be rolled back, so the replayed call must continue its check. */
+    m->in_place = r->doubted_token != 0 ? r->has_downgraded && r->orphan != ORPHAN_FINAL
+                                        : r->orphan == ORPHAN_IN_PLACE;
+    m->thread = (uint32_t)r->request.caller.pid;
+    m->doubted_token = r->doubted_token;
+    m->lease = r->lease != NULL ? r->lease->token : 0;
+}
+
+/* Collect a lock owner's requests that must be saved for a daemon restart. Those of an owner whose
+ * file is closed are not saved, because the client library undoes their commands. */
+static struct saved_orphans *collect_orphans(const struct lock_owner *l)
+{
+    const struct lock_request *r;
+    size_t n = 0;
+    TAILQ_FOREACH(r, &l->requests, link)
+        n += lock_request_outlives(r);
+    if (n == 0 || l->handle == NULL)
+        return NULL;
+    struct saved_orphans *out = xcalloc(1, sizeof *out + n * sizeof out->all[0]);
+    out->list = xcalloc(n, sizeof out->list[0]);
+    TAILQ_FOREACH(r, &l->requests, link) {
+        if (!lock_request_outlives(r))
+            continue;
+        fill_orphan(r, &out->all[out->n].orphan, &out->all[out->n].want);
+        out->list[out->n] = &out->all[out->n].orphan;
+        out->n++;
+    }
+    return out;
+}
+
+static void free_orphans(struct saved_orphans *o)
+{
+    if (o != NULL)
+        free(o->list);
+    free(o);
+}
 
 static void pack(const struct saved *s, struct buf *out)
 {
@@ -13,7 +87,7 @@ static void pack(const struct saved *s, struct buf *out)
     Saved__Process process = saved_process(l->process);
     struct saved_successors successors;
     Saved__Origin origin = saved_origin(l->origin);
-    struct saved_orphans *orphans = flock_orphans_pack(l);
+    struct saved_orphans *orphans = collect_orphans(l);
     m.number = l->number;
     m.kind = (uint32_t)l->kind;
     m.path = pack_binary(bytes_str(l->path));
@@ -50,7 +124,7 @@ static void pack(const struct saved *s, struct buf *out)
         m.n_orphans = orphans->n;
     }
     pack_add(out, &m.base);
-    flock_orphans_free(orphans);
+    free_orphans(orphans);
 }
 
 const struct saved_type lock_owner_saved_type = {.kind = SAVED_LOCKER, .pack = pack};

@@ -104,7 +104,7 @@ static bool
 unlocks_released_lease(const struct handle *h, uint64_t owner, const struct lock_want *w)
 {
     const struct lock_owner *l = w->mode == RANGE_NONE ? lock_owner_find(h, w->kind, owner) : NULL;
-    return l != NULL && lease_lock_is_held(l) && !l->adopted->lost;
+    return l != NULL && lock_owner_locks_lease(l) && !l->adopted->lost;
 }
 
 void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want)

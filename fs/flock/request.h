@@ -128,20 +128,7 @@ void flock_check_requests(const struct fs *fs);
 /* Return the number of blocking lock calls that await a reply. */
 uint64_t flock_n_waiting(const struct fs *fs);
 
-/* A lock owner's requests that are still in progress although the kernel no longer waits for them,
- * in the form that its saved record uses. */
-struct saved_orphans {
-    size_t n;
-    Saved__Orphan **list;
-    struct {
-        Saved__Orphan orphan;
-        Saved__Range want;
-    } all[];
-};
-/* Collect, for saving, a lock owner's requests that are still in progress although the kernel no
- * longer waits for them. Return: NULL if there are none or the owner's file is closed. */
-struct saved_orphans *flock_orphans_pack(const struct lock_owner *l);
-void flock_orphans_free(struct saved_orphans *o);
+/* Continue a request that the previous daemon has saved with its owner. */
 void flock_orphan_restore(struct lock_owner *l, const Saved__Orphan *m);
 
 /* At shutdown, fail the lock requests that have no command in flight. The other requests finish

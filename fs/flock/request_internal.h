@@ -9,7 +9,7 @@
  *     rollback.c           undoing grants that no caller receives
  *     release.c            asynchronous releases
  *     holder_probe.c       responses to the leader's holder probes
- *     request_record.c     saving and restoring requests across a daemon restart */
+ *     request_record.c     restoring requests after a daemon restart */
 #ifndef HOLDFAST_FS_FLOCK_REQUEST_INTERNAL_H
 #define HOLDFAST_FS_FLOCK_REQUEST_INTERNAL_H
 
@@ -238,9 +238,21 @@ void flock_uncover(struct lock_owner *l);
 
 /* ---- request_record.c ---- */
 
+/* How a restored request continues. The values are stored, and must never change. */
+enum saved_step {
+    SAVED_STEP_ACQUIRE = 1, /* The cluster may still grant the lock. */
+    SAVED_STEP_RELEASE = 2, /* The range is being released. */
+    SAVED_STEP_UNDO = 3,
+    SAVED_STEP_AWAIT_RESTART = 4,
+};
+
 /* Return true if the request continues although the kernel does not wait for it. Such a request
  * must be saved, because the kernel resends only pending requests to a restarted daemon. */
-bool lock_request_outlives(const struct lock_request *r);
+static inline bool lock_request_outlives(const struct lock_request *r)
+{
+    return is_orphan(r) || r->step == STEP_DROP_SHARED || r->doubted_token != 0 ||
+           (r->want.mode == RANGE_NONE && !fuse_request_waiting(&r->request));
+}
 
 /* Return true if the previous daemon had already sent this request's command. Such a request must
  * not queue behind the owner's interrupted requests, because it was started before them. */

@@ -1,4 +1,4 @@
-/* Saves and restores the flock and fcntl requests that are still in progress although the kernel no
+/* Restores the flock and fcntl requests that are still in progress although the kernel no
  * longer waits for them.
  *
  * After a daemon restart, every request that the kernel still waits for is replayed, and its
@@ -7,91 +7,7 @@
 #include "fs/flock/request_internal.h"
 
 #include "fs/core/pending_commands.h"
-#include "fs/core/target.h"
-#include "fs/flock/lock_owner_ranges.h"
-#include "fs/state/record_fields.h"
 #include "raftstore/base/protocol.h"
-
-#include <stdlib.h>
-
-/* How a restored request continues. The values are stored, and must never change. */
-enum saved_step {
-    SAVED_STEP_ACQUIRE = 1, /* The cluster may still grant the lock. */
-    SAVED_STEP_RELEASE = 2, /* The range is being released. */
-    SAVED_STEP_UNDO = 3,
-    SAVED_STEP_AWAIT_RESTART = 4,
-};
-
-/* ---- Saving ---- */
-
-bool lock_request_outlives(const struct lock_request *r)
-{
-    return is_orphan(r) || r->step == STEP_DROP_SHARED || r->doubted_token != 0 ||
-           (r->want.mode == RANGE_NONE && !fuse_request_waiting(&r->request));
-}
-
-static enum saved_step saved_step(const struct lock_request *r)
-{
-    switch (r->step) {
-    case STEP_TRY_UPGRADE:
-    case STEP_ACQUIRE:
-        return SAVED_STEP_ACQUIRE;
-    case STEP_AWAIT_RESTART:
-        return SAVED_STEP_AWAIT_RESTART;
-    case STEP_WAIT_FOR_CANCEL:
-    case STEP_DROP_SHARED:
-    case STEP_UNLOCK:
-        return SAVED_STEP_RELEASE;
-    default:
-        return SAVED_STEP_UNDO;
-    }
-}
-
-static void fill(const struct lock_request *r, Saved__Orphan *m, Saved__Range *want)
-{
-    *want = saved_range(r->want.start, r->want.end, r->want.mode);
-    *m = (Saved__Orphan)SAVED__ORPHAN__INIT;
-    m->step = (uint32_t)saved_step(r);
-    m->want = want;
-    m->sleeps = r->want.sleep && r->step != STEP_TRY_UPGRADE;
-    /* A downgrade cannot be rolled back, so the replayed call must continue its check. */
-    m->in_place = r->doubted_token != 0 ? r->has_downgraded && r->orphan != ORPHAN_FINAL
-                                        : r->orphan == ORPHAN_IN_PLACE;
-    m->thread = (uint32_t)r->request.caller.pid;
-    m->doubted_token = r->doubted_token;
-    m->lease = r->lease != NULL ? r->lease->token : 0;
-}
-
-/* Collect a lock owner's requests that must be saved for a daemon restart. Those of an owner whose
- * file is closed are not saved, because the client library undoes their commands. */
-struct saved_orphans *flock_orphans_pack(const struct lock_owner *l)
-{
-    const struct lock_request *r;
-    size_t n = 0;
-    TAILQ_FOREACH(r, &l->requests, link)
-        n += lock_request_outlives(r);
-    if (n == 0 || l->handle == NULL)
-        return NULL;
-    struct saved_orphans *out = xcalloc(1, sizeof *out + n * sizeof out->all[0]);
-    out->list = xcalloc(n, sizeof out->list[0]);
-    TAILQ_FOREACH(r, &l->requests, link) {
-        if (!lock_request_outlives(r))
-            continue;
-        fill(r, &out->all[out->n].orphan, &out->all[out->n].want);
-        out->list[out->n] = &out->all[out->n].orphan;
-        out->n++;
-    }
-    return out;
-}
-
-void flock_orphans_free(struct saved_orphans *o)
-{
-    if (o != NULL)
-        free(o->list);
-    free(o);
-}
-
-/* ---- Restoring ---- */
 
 bool lock_request_was_sent(const struct lock_request *r, bool waits)
 {
