@@ -114,6 +114,7 @@ fs_logic_sources = files(
   'loss/lock_lost.c',
   'loss/lost_walk.c',
   'loss/revalidate.c',
+  'flock/handle_locks.c',
   'flock/lock_file.c',
     'flock/lock_owner.c',
   'flock/lock_owner_ranges.c',

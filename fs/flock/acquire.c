@@ -19,6 +19,7 @@
 #include "raftstore/wire/pack.h"
 
 #include "fs/core/reply.h"
+#include "fs/flock/handle_locks.h"
 
 #include <errno.h>
 #include <string.h>

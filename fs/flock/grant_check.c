@@ -11,6 +11,7 @@
 
 #include "fs/compat/core/features.h"
 #include "fs/core/cluster_rpc.h"
+#include "fs/flock/handle_locks.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 

@@ -1,5 +1,5 @@
-/* Tracks this mount's flock and fcntl locks for each file, or for each locked name at which the
- * cluster stores no file. */
+#include "fs/flock/lock_file.h"
+
 #include "fs/compat/core/features.h"
 #include "fs/core/path.h"
 #include "fs/file/handle.h"

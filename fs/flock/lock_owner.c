@@ -77,7 +77,7 @@ void lock_owner_granted_on(struct lock_owner *l, uint64_t file_id)
     lock_owner_changed(l);
 }
 
-static bool has_used(const struct lock_owner *l, const struct handle *h)
+bool lock_owner_has_used(const struct lock_owner *l, const struct handle *h)
 {
     size_t i = 0;
     while (i < l->n_used && l->used[i] != h->number)
@@ -96,7 +96,7 @@ static struct lock_owner *lock_owner_find_fcntl(const struct handle *h, uint64_t
     LIST_FOREACH(l, &f->fcntl, in_fcntl) {
         bool is_lost = (l->lost && l->notice != NOTICE_NONE) ||
                        (lock_owner_locks_lease(l) && lease_is_over(l->adopted));
-        if (l->kernel_owner == kernel_owner && (has_used(l, h) || !(h->lost || is_lost)))
+        if (l->kernel_owner == kernel_owner && (lock_owner_has_used(l, h) || !(h->lost || is_lost)))
             return l;
     }
     return NULL;
@@ -216,7 +216,7 @@ void lock_owner_use_handle(struct lock_owner *l, struct handle *h)
     struct handle *old = l->latest;
     if (h == l->handle || h == old)
         return;
-    if (!has_used(l, h)) {
+    if (!lock_owner_has_used(l, h)) {
         ARRAY_RESERVE(l->used, l->n_used, l->n_used_alloc);
         l->used[l->n_used++] = h->number;
     }
@@ -507,7 +507,7 @@ struct lock_owner *lock_owner_find_authorized(struct fs *fs,
 static struct lock_owner *holder_that_used(const struct handle *h)
 {
     FOREACH_OWNER(l, lock_file_of(h->fs, h->inode)) {
-        if (lock_owner_holds(l) && !l->lost && has_used(l, h))
+        if (lock_owner_holds(l) && !l->lost && lock_owner_has_used(l, h))
             return l;
     }
     return NULL;
@@ -661,64 +661,4 @@ void lock_owner_retarget(struct lock_owner *l, const struct handle *h)
     l->parent_id = target.parent_id;
     l->scope = h->referent.scope;
     follow(l, &target);
-}
-
-/* Return true if the descriptor has used a lock on its lease, which has ended.  The lease's path does
- * not lead to that lock after a rename, because lock owners keep the old one. */
-static bool has_used_ended_lease(const struct handle *h)
-{
-    struct lease *lease =
-        inode_is_lease(h->inode) ? leases_find(&h->fs->leases, h->inode->id) : NULL;
-    const struct lock_owner *l;
-    if (lease == NULL)
-        return false;
-    LIST_FOREACH(l, &lease->lockers, in_lease) {
-        if (has_used(l, h) && !lease_is_live(lease))
-            return true;
-    }
-    return false;
-}
-
-bool handle_lost(const struct handle *h)
-{
-    struct lock_owner *l;
-    if (h->lost || (handle_lease(h) != NULL && !lease_is_live(h->lease)))
-        return true;
-    /* The cluster has either the lease or the lock, so both must be valid. */
-    if (referent_is(h, REFERENT_CONVERTING) &&
-        (lease_is_over(h->lease) || !client_session_live(h->fs->client)))
-        return true;
-    LIST_FOREACH(l, &h->lock_owners, in_handle) {
-        if (l->ranges.n > 0 && !lock_owner_check(l))
-            return true;
-    }
-    const struct lock_file *f = h->was_locked ? lock_file_of(h->fs, h->inode) : NULL;
-    for (l = f != NULL ? LIST_FIRST(&f->fcntl) : NULL; l != NULL; l = LIST_NEXT(l, in_fcntl)) {
-        if (l->ranges.n > 0 && has_used(l, h) && !lock_owner_check(l))
-            return true;
-    }
-    return h->was_locked && has_used_ended_lease(h);
-}
-
-bool handle_owns(const struct handle *h, uint64_t token, struct bytes owner)
-{
-    const struct lock_owner *l;
-    if (h->lease != NULL && h->lease->token == token)
-        return true;
-    LIST_FOREACH(l, &h->lock_owners, in_handle) {
-        if (l->adopted != NULL ? l->adopted->token == token
-                               : bytes_equal(bytes_str(l->text), owner))
-            return true;
-    }
-    return false;
-}
-
-void bind_inode_to_file(struct fs *fs, struct inode *inode, uint64_t file_id)
-{
-    if (inode->file_id != 0 || file_id == 0)
-        return;
-    struct target name = target_of_inode(inode);
-    referent_bind(inode, file_id);
-    struct target file = target_of_inode(inode);
-    lock_owners_bind(fs, &name, &file);
 }

@@ -19,6 +19,7 @@
 #include "fs/core/target.h"
 #include "fs/file/handle.h"
 #include "fs/flock/byte_ranges.h"
+#include "fs/flock/lock_file.h"
 
 enum lock_owner_kind { LOCK_OWNER_FLOCK, LOCK_OWNER_FCNTL };
 
@@ -33,40 +34,6 @@ enum lock_place { PLACE_SAME, PLACE_UNKNOWN, PLACE_MOVED };
 /* Whether an owner has held a range ever since it replaced the lease of its descriptor, and whether
  * a command that turns the lock into a lease again is in flight. */
 enum replacement { REPLACEMENT_NONE, REPLACEMENT_DONE, REPLACEMENT_UNDOING };
-
-struct lock_request;
-TAILQ_HEAD(lock_request_list, lock_request);
-
-/* An asynchronous release that is in flight. */
-struct lock_release {
-    struct lock_file *file; /* Holds a reference. */
-    /* The lock owner's identifying string if the whole file is released; otherwise NULL. Owned. */
-    char *text;
-    UT_hash_handle hh; /* In fs.releases_by_text, if `text` is set. */
-    LIST_ENTRY(lock_release) link;
-};
-LIST_HEAD(lock_release_list, lock_release);
-
-/* A file on which this mount has flock or fcntl lock owners or pending releases. It can also be
- * just a name, because a name can be locked without a file being stored under it. */
-struct lock_file {
-    char *key;        /* The file ID, or the directory ID and the name. Owned. */
-    char *path;       /* The path at the time of the first lock. Owned. */
-    uint64_t file_id; /* The file's ID in the cluster; 0 for a name at which no file is stored. */
-    struct fs *fs;
-    struct lock_owner_list lock_owners; /* All attached lock owners. */
-    struct lock_owner_list fcntl;       /* The fcntl owners among `lock_owners`. */
-    /* Requests that met a conflict, to retry once this file's releases in flight have completed. */
-    struct lock_request_list retry;
-    struct lock_release_list releases;
-    unsigned n_refs; /* One for each lock owner and each release. */
-    /* This mount is renaming the locked name. Its locks then move to the renamed file. */
-    bool is_moving;
-    /* If no file is stored at the name: a reference to the name's inode, which keeps the inode
-     * number stable. Otherwise NULL. */
-    struct inode *inode;
-    UT_hash_handle hh;
-};
 
 struct lock_owner {
     struct saved saved; /* State saved for a daemon restart. Must be the first member. */
@@ -136,39 +103,6 @@ struct lock_owner {
     LIST_ENTRY(lock_owner) in_handle;
     LIST_ENTRY(lock_owner) in_lease; /* In lease.lockers. */
 };
-
-/* Return the lock_file of a file or name, or NULL if the mount has no locks there. */
-struct lock_file *lock_file_find(const struct fs *fs, const struct target *target);
-
-/* The same for the file or name that an inode, which may be NULL, stands for. */
-struct lock_file *lock_file_of(const struct fs *fs, const struct inode *inode);
-
-/* Iterate over the owners of a lock_file, which may be NULL. */
-struct lock_owner *lock_file_first(const struct lock_file *f);
-#define FOREACH_OWNER(l, f)                                                                        \
-    for (struct lock_owner *l = lock_file_first(f); (l) != NULL; (l) = LIST_NEXT(l, in_file))
-
-/* Find or create a lock_file. Does not take a reference for the caller. */
-struct lock_file *lock_file_get(struct fs *fs, const struct target *target);
-void lock_file_ref(struct lock_file *f);
-void lock_file_unref(struct lock_file *f);
-
-/* Return true if the locks of `f` (may be NULL) can follow a rename. */
-bool lock_file_may_move(const struct lock_file *f);
-
-/* Record that this mount has begun to rename the name `f`. */
-void lock_file_begin_move(struct lock_file *f);
-
-/* Return true if this mount holds or requests a lock that must stay at `name`, although the cluster
- * would move it with a rename of `file`: one that is tied to the path, or one through a
- * descriptor of a file that no longer has that name.
- *
- * The latter lock may have left with its file, which only the cluster knows.  Unless `unsure` is
- * NULL or full, its owner is therefore added to that list (lock_command.absent_owners) instead. */
-bool lock_owners_stay_at(const struct fs *fs,
-                         const struct target *name,
-                         const struct inode *file,
-                         struct buf *unsure);
 
 /* Move lock owners from the entry for `name` to the entry for `file`. This applies to the owners
  * whose inode is bound to the file. If this mount is renaming the name, the inodes of all owners
@@ -245,6 +179,9 @@ void lock_owners_forget(struct handle *h);
 
 /* Record that a lock owner uses handle `h`, which may differ from its first handle. */
 void lock_owner_use_handle(struct lock_owner *l, struct handle *h);
+
+/* Return true if the owner has locked through `h`, other than as its first handle. */
+bool lock_owner_has_used(const struct lock_owner *l, const struct handle *h);
 
 /* Call `visit` for each open file through which the owner has locked. */
 void lock_owner_each_handle(const struct lock_owner *l, void (*visit)(struct handle *h));
@@ -338,16 +275,5 @@ bool lock_owners_on_inode(const struct fs *fs, const struct inode *inode);
 /* Return true if a lease has been renamed to `path`, and a descriptor of its inode has since locked
  * the vacated name.  That inode then stands for the name, and must not follow the lease. */
 bool lock_owners_keep_inode(const struct fs *fs, const struct inode *inode, const char *path);
-
-/* Return true if a lease or lock acquired through this handle has been lost. For a flock or fcntl
- * lock, this call marks the program as notified, so the caller must report the loss. */
-bool handle_lost(const struct handle *h);
-
-/* Return true if the hold with this token or owner was acquired through the open file. */
-bool handle_owns(const struct handle *h, uint64_t token, struct bytes owner);
-
-/* Associate an inode, which so far stood only for a name, and its locks with the stored file
- * `file_id`. Does nothing if the inode already has a file or `file_id` is 0. */
-void bind_inode_to_file(struct fs *fs, struct inode *inode, uint64_t file_id);
 
 #endif

@@ -23,6 +23,7 @@
 
 #include "fs/compat/core/features.h"
 #include "fs/core/reply.h"
+#include "fs/flock/handle_locks.h"
 #include "fs/flock/lease_lock.h"
 #include "raftstore/wire/pack.h"
 

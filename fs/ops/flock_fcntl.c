@@ -4,6 +4,7 @@
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/reply.h"
 #include "fs/file/tree_lock.h"
+#include "fs/flock/handle_locks.h"
 #include "fs/flock/lease_lock.h"
 #include "fs/flock/request.h"
 #include "fs/loss/fence.h"

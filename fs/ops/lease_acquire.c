@@ -5,6 +5,7 @@
 #include "fs/core/errno_table.h"
 #include "fs/core/reply.h"
 #include "fs/file/tree_lock.h"
+#include "fs/flock/handle_locks.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/flock/related_lock.h"
 #include "fs/loss/lock_lost.h"

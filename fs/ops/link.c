@@ -9,6 +9,7 @@
 #include "fs/core/request_progress.h"
 #include "fs/file/name_access.h"
 #include "fs/file/tree_lock.h"
+#include "fs/flock/handle_locks.h"
 #include "fs/flock/name_lock.h"
 #include "fs/ops/lease_acquire.h"
 #include "fs/ops/lease_renew_release.h"

@@ -6,6 +6,7 @@
 #include "fs/file/handle.h"
 #include "fs/file/name_access.h"
 #include "fs/file/permission.h"
+#include "fs/flock/handle_locks.h"
 #include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
 #include "fs/loss/fence.h"

@@ -4,6 +4,7 @@
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/reply.h"
 #include "fs/file/name_access.h"
+#include "fs/flock/handle_locks.h"
 #include "fs/flock/name_lock.h"
 #include "fs/ops/ops.h"
 #include "fs/view/attr.h"

@@ -13,6 +13,7 @@
 #include "fs/core/user_access.h"
 #include "fs/file/handle.h"
 #include "fs/file/permission.h"
+#include "fs/flock/handle_locks.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/flock/name_lock.h"

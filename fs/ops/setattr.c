@@ -6,6 +6,7 @@
 #include "fs/core/reply.h"
 #include "fs/file/name_access.h"
 #include "fs/file/permission.h"
+#include "fs/flock/handle_locks.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"

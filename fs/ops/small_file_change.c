@@ -7,6 +7,7 @@
 #include "fs/file/name_access.h"
 #include "fs/file/permission.h"
 #include "fs/file/tree_lock.h"
+#include "fs/flock/handle_locks.h"
 #include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
 #include "fs/view/attr.h"

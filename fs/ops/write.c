@@ -3,6 +3,7 @@
 #include "fs/compat/core/features.h"
 #include "fs/core/reply.h"
 #include "fs/core/request_progress.h"
+#include "fs/flock/handle_locks.h"
 #include "fs/flock/lease_lock.h"
 #include "fs/ops/lease_reinstate.h"
 #include "fs/ops/lease_renew_release.h"

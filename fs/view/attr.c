@@ -3,6 +3,7 @@
 #include "fs/compat/core/features.h"
 #include "fs/core/reply.h"
 #include "fs/file/name_access.h"
+#include "fs/flock/handle_locks.h"
 #include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
 #include "raftstore/base/lock_name.h"

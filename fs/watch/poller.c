@@ -3,6 +3,7 @@
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/reply.h"
 #include "fs/core/target.h"
+#include "fs/flock/handle_locks.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/buf.h"
