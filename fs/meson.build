@@ -136,6 +136,7 @@ fs_logic_sources = files(
   'watch/inotify_replies.c',
   'ops/setattr.c',
   'ops/unlink.c',
+  'ops/dir_command.c',
   'ops/mkdir_rmdir.c',
   'ops/read.c',
   'ops/write.c',

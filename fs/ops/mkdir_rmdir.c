@@ -1,193 +1,23 @@
-/* FUSE handlers for MKDIR, RMDIR and directory SETATTR, for both replicated directories and locks
+/* FUSE handlers for MKDIR and RMDIR, for both replicated directories and locks
  * that appear as directories.
  *
  * The kernel has already checked the permission bits (default_permissions). */
 #include "fs/ops/ops.h"
 
 #include "fs/compat/core/features.h"
-#include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
 #include "fs/core/path.h"
 #include "fs/core/reply.h"
 #include "fs/core/request_progress.h"
-#include "fs/file/name_access.h"
 #include "fs/file/permission.h"
+#include "fs/ops/dir_command.h"
 #include "fs/ops/lease_acquire.h"
-#include "fs/ops/lease_renew_release.h"
-#include "fs/ops/small_file_change.h"
-#include "fs/view/attr.h"
-#include "fs/watch/inotify.h"
 #include "fs/watch/inotify_replies.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/client/resume.h"
-#include "raftstore/wire/pack.h"
 
 #include <errno.h>
 #include <stdlib.h>
-
-struct dir_op {
-    struct fuse_request request;
-    struct target target; /* The directory or name that is acted on; an owned copy. */
-    fuse_ino_t parent;    /* MKDIR: the directory of the new name. */
-    enum errno_context context;
-    fuse_ino_t number;       /* SETATTR: the directory's inode number; 0 for other requests. */
-    uint64_t asked_mono_ns;  /* When the query for the directory's attributes was sent. */
-    uint32_t uid, gid, perm; /* As in the command. */
-    uint64_t mtime_ns;
-};
-
-/* The second step of a two-step request, saved so that a restarted daemon continues there
- * (fs/core/request_progress.h): query the resulting directory, retry the operation as one on a
- * lock, or retry it as one on an ordinary directory. */
-enum { STEP_SHOW = 1, STEP_LOCK, STEP_DIRECTORY };
-
-static void rmdir_lock(fuse_req_t req, const struct target *name);
-
-static void dir_done(struct dir_op *d, int error)
-{
-    if (error == ETIMEDOUT && d->context == ERRNO_RMDIR) {
-        /* If the directory is the caller's lease, its release continues in the background. */
-        const struct lease *lease = leases_find_live(&d->request.fs->leases, d->target.path);
-        if (lease != NULL && fuse_request_owns(&d->request, lease))
-            cluster_release(d->request.fs, d->target.path, lease->token);
-    }
-    fuse_request_reply_errno(&d->request, error);
-    target_free(&d->target);
-    free(d);
-}
-
-static void dir_reply(struct dir_op *d, const struct fuse_entry_param *entry, struct inode *inode)
-{
-    struct fs *fs = d->request.fs;
-    fuse_req_t request = fuse_request_take(&d->request);
-    if (request != NULL && d->number != 0) {
-        (void)fs_reply_attr(request, &entry->attr, entry->attr_timeout);
-    } else if (request != NULL) {
-        inode_looked_up(inode);
-        if (fs_reply_entry(request, entry) < 0)
-            inode_forget(&fs->inodes, inode->number, 1);
-    }
-}
-
-/* Reply with the attributes that the command has set, and free `d`. */
-static void dir_reply_as_sent(struct dir_op *d, struct inode *inode)
-{
-    struct fuse_entry_param entry = {.ino = inode->number};
-    struct ownership o = {.uid = d->uid != UINT32_MAX ? d->uid : inode->uid,
-                          .gid = d->gid != UINT32_MAX ? d->gid : inode->gid,
-                          .perm = d->perm != UINT32_MAX ? d->perm : inode->perm};
-    inode_store_ownership(inode, o);
-    inode_touch(inode, d->mtime_ns);
-    inode->asked_mono_ns = 0;
-    attr_inode(inode, &entry.attr);
-    dir_reply(d, &entry, inode);
-    dir_done(d, 0);
-}
-
-static void dir_reply_made(struct dir_op *d, uint64_t directory_id)
-{
-    struct inode_table *inodes = &d->request.fs->inodes;
-    struct inode *inode = inode_directory(inodes, directory_id, d->target.path);
-    inode_found(inodes, inode, inode_get(inodes, d->parent), d->target.path);
-    dir_reply_as_sent(d, inode);
-    inode_unref(inodes, inode);
-}
-
-/* Complete a change that has taken effect, although the query after it has failed. */
-static void dir_not_shown(struct dir_op *d)
-{
-    struct inode *inode = inode_get(&d->request.fs->inodes, d->number);
-    if (inode != NULL)
-        dir_reply_as_sent(d, inode);
-    else /* MKDIR below feature level 7 does not return the directory's ID. */
-        dir_done(d, ETIMEDOUT);
-}
-
-/* Reply with the directory's attributes after a successful change. */
-static void on_dir_shown(void *arg, const struct client_reply *reply)
-{
-    struct dir_op *d = arg;
-    struct fs *fs = d->request.fs;
-    struct fuse_entry_param entry;
-    struct inode *inode;
-    int error;
-    const Hf__Node *node = cluster_shown_node(reply, &error);
-    if (node == NULL) {
-        dir_not_shown(d);
-        return;
-    }
-    bool other =
-        node->type != LOCK_NODE_DIRECTORY ||
-        (d->number != 0 && (d->number & INODE_HOLD_BIT) == 0 && node->directory_id != d->number);
-    if (other || attr_entry(fs, inode_get(&fs->inodes, d->parent), reply->query, d->asked_mono_ns,
-                            &entry, &inode) < 0) {
-        dir_not_shown(d); /* The directory was removed concurrently. */
-        return;
-    }
-    dir_reply(d, &entry, inode);
-    inode_unref(&fs->inodes, inode);
-    dir_done(d, 0);
-}
-
-static void dir_show(struct dir_op *d)
-{
-    d->asked_mono_ns = clock_mono_ns(clock_system());
-    cluster_show(&d->request, d->target, SHOW_BRIEF, on_dir_shown);
-}
-
-static void on_dir_changed(void *arg, const struct client_result *r)
-{
-    struct dir_op *d = arg;
-    int error = errno_of_status(r->status);
-    if (error == 0)
-        error = errno_of_code(d->context, r->result->code);
-    if (error == 0 && d->context == ERRNO_MKDIR && r->result->file_id != 0) {
-        dir_reply_made(d, r->result->file_id);
-        return;
-    }
-    if (error == 0 && d->context != ERRNO_RMDIR) {
-        request_progress_set(d->request.fs, d->request.unique, STEP_SHOW);
-        dir_show(d);
-        return;
-    }
-    if (error == ENOTDIR && d->context == ERRNO_RMDIR && fuse_request_waiting(&d->request) &&
-        /* ops_rmdir() has already tried a *.lock or *.lck name as a lock. */
-        !path_names_lock(path_name(d->target.path))) {
-        request_progress_set(d->request.fs, d->request.unique, STEP_LOCK);
-        rmdir_lock(fuse_request_hand_over(&d->request), &d->target);
-    }
-    dir_done(d, error);
-}
-
-/* Send a directory command.
- * @number: inode number of the directory to change or, for MKDIR, of the parent. */
-static void dir_start(fuse_req_t req,
-                      const struct target *target,
-                      Hf__Command *command,
-                      enum errno_context context,
-                      fuse_ino_t number)
-{
-    struct dir_op *d = xcalloc(1, sizeof *d);
-    ProtobufCBinaryData path;
-    d->target = target_copy(target);
-    d->context = context;
-    d->number = context == ERRNO_MKDIR ? 0 : number;
-    d->parent = context == ERRNO_MKDIR ? number : 0;
-    d->uid = command->uid;
-    d->gid = command->gid;
-    d->perm = command->perm;
-    d->mtime_ns = command->mtime_ns;
-    fuse_request_init(&d->request, req, NULL);
-    if (request_progress(d->request.fs) == STEP_SHOW) {
-        fuse_request_commit(&d->request, NULL);
-        dir_show(d);
-        return;
-    }
-    target_command(d->request.fs, target, command, &path);
-    int error = cluster_request(&d->request, command, on_dir_changed, d);
-    if (error != 0)
-        dir_done(d, error);
-}
 
 static void mkdir_directory(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode);
 
@@ -195,7 +25,7 @@ static void mkdir_directory(fuse_req_t req, fuse_ino_t parent, const char *name,
  * conflict. A lock on an enclosing directory blocks new locks, but not new directories. */
 static void on_draft_refused(struct lease_acquire *a)
 {
-    request_progress_set(a->request.fs, a->request.unique, STEP_DIRECTORY);
+    request_progress_set(a->request.fs, a->request.unique, DIR_STEP_DIRECTORY);
     mkdir_directory(fuse_request_hand_over(&a->request), a->parent, path_name(a->path), a->mode);
     lease_acquire_done(a, 0);
 }
@@ -247,35 +77,8 @@ static void mkdir_directory(fuse_req_t req, fuse_ino_t parent, const char *name,
     command.gid = inode_group_for(directory, caller->gid);
     command.perm = ((uint32_t)mode & 07777u) | (directory->perm & S_ISGID);
     struct target target = target_of_name(directory, path);
-    dir_start(req, &target, &command, ERRNO_MKDIR, parent);
+    dir_command_start(req, &target, &command, ERRNO_MKDIR, parent);
     free(path);
-}
-
-static void rmdir_directory(fuse_req_t req, const struct target *name)
-{
-    Hf__Command command = HF__COMMAND__INIT;
-    const struct fs *fs = fuse_request_fs(req);
-    command.op = LOCK_OP_RMDIR;
-    command.entry_id = cluster_lacks_preconditions(fs) ? 0 : fs_entry_at(fs, name->path);
-    dir_start(req, name, &command, ERRNO_RMDIR, 0);
-}
-
-static void on_lock_removed(struct lease_change *a, int error)
-{
-    /* The name looks like a lock's (*.lock, *.lck) but belongs to an ordinary directory, so remove
-     * that directory instead. */
-    if (error == EISDIR && fuse_request_waiting(&a->request)) {
-        request_progress_set(a->request.fs, a->request.unique, STEP_DIRECTORY);
-        rmdir_directory(fuse_request_hand_over(&a->request), &a->target);
-    } else if (error == 0 && fuse_request_waiting(&a->request))
-        inotify_unlinked(a->request.fs, inode_hold_number(a->token));
-    fuse_request_reply_errno(&a->request, error);
-}
-
-static void rmdir_lock(fuse_req_t req, const struct target *name)
-{
-    struct written_command command = {.verb = COMMAND_RELEASE};
-    lease_change_start(req, name, NULL, &command, 0, on_lock_removed);
 }
 
 /* Remove a directory, or release a lock that appears as one. A name that ends in .lock or .lck is
@@ -298,40 +101,11 @@ void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
     directory->asked_mono_ns = 0; /* The parent's cached times become stale. */
     uint64_t step = request_progress(fs);
     struct target target = target_of_name(directory, path);
-    if (step == STEP_LOCK || (step == 0 && path_names_lock(name)))
-        rmdir_lock(req, &target);
+    if (step == DIR_STEP_LOCK || (step == 0 && path_names_lock(name)))
+        dir_command_release(req, &target);
     else if (leases_find_live(&fs->leases, path) != NULL || permission_to_remove_in(req, directory))
-        rmdir_directory(req, &target);
+        dir_command_remove(req, &target);
     else
         (void)fs_reply_err(req, EPERM);
     free(path);
-}
-
-void ops_setattr_dir(
-    fuse_req_t req, struct inode *inode, const struct stat *attr, int to_set, uint64_t mtime_ns)
-{
-    const int ours = FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID;
-    const int times = FUSE_SET_ATTR_ATIME | FUSE_SET_ATTR_MTIME;
-    Hf__Command command = HF__COMMAND__INIT;
-    if ((to_set & ours) == 0 && (to_set & times) != 0 && cluster_lacks_ids(fuse_request_fs(req))) {
-        /* Older clusters (below feature level 4) cannot set a directory's times. */
-        (void)fs_reply_err(req, EPERM);
-        return;
-    }
-    command.op = LOCK_OP_SETATTR;
-    /* Change only the directory whose mode the kernel checked, not one that has replaced it. */
-    command.token = inode->id;
-    command.uid = (to_set & FUSE_SET_ATTR_UID) != 0 ? attr->st_uid : UINT32_MAX;
-    command.gid = (to_set & FUSE_SET_ATTR_GID) != 0 ? attr->st_gid : UINT32_MAX;
-    command.perm = (to_set & FUSE_SET_ATTR_MODE) != 0 ? attr->st_mode & 07777u : UINT32_MAX;
-    command.mtime_ns = mtime_ns;
-    struct target target = target_of_inode(inode);
-    struct buf credentials = BUF_INIT;
-    if ((to_set & ours) != 0 && !cluster_lacks_preconditions(fuse_request_fs(req))) {
-        name_access_caller(req, inode, NEEDS_OWNER, &credentials);
-        command.credentials = pack_binary(buf_bytes(&credentials));
-        command.needs = NEEDS_OWNER;
-    }
-    dir_start(req, &target, &command, ERRNO_DIRECTORY, inode->number);
-    buf_deinit(&credentials);
 }

@@ -51,8 +51,6 @@ void ops_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name);
 /* mkdir_rmdir.c */
 void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode);
 void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name);
-void ops_setattr_dir(
-    fuse_req_t req, struct inode *inode, const struct stat *attr, int to_set, uint64_t mtime_ns);
 
 /* readdir.c */
 void ops_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);

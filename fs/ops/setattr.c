@@ -8,11 +8,13 @@
 #include "fs/file/permission.h"
 #include "fs/flock/handle_locks.h"
 #include "fs/flock/lock_owner.h"
+#include "fs/ops/dir_command.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"
 #include "fs/ops/small_file_ops.h"
 #include "fs/ops/write_draft.h"
 #include "fs/view/attr.h"
+#include "raftstore/wire/pack.h"
 
 #include <errno.h>
 
@@ -75,6 +77,35 @@ mtime_of(const struct inode *inode, const struct stat *attr, int to_set, bool is
     return small_file_ops_mtime(attr, to_set);
 }
 
+static void setattr_directory(
+    fuse_req_t req, struct inode *inode, const struct stat *attr, int to_set, uint64_t mtime_ns)
+{
+    const int ours = FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID;
+    const int times = FUSE_SET_ATTR_ATIME | FUSE_SET_ATTR_MTIME;
+    Hf__Command command = HF__COMMAND__INIT;
+    if ((to_set & ours) == 0 && (to_set & times) != 0 && cluster_lacks_ids(fuse_request_fs(req))) {
+        /* Older clusters (below feature level 4) cannot set a directory's times. */
+        (void)fs_reply_err(req, EPERM);
+        return;
+    }
+    command.op = LOCK_OP_SETATTR;
+    /* Change only the directory whose mode the kernel checked, not one that has replaced it. */
+    command.token = inode->id;
+    command.uid = (to_set & FUSE_SET_ATTR_UID) != 0 ? attr->st_uid : UINT32_MAX;
+    command.gid = (to_set & FUSE_SET_ATTR_GID) != 0 ? attr->st_gid : UINT32_MAX;
+    command.perm = (to_set & FUSE_SET_ATTR_MODE) != 0 ? attr->st_mode & 07777u : UINT32_MAX;
+    command.mtime_ns = mtime_ns;
+    struct target target = target_of_inode(inode);
+    struct buf credentials = BUF_INIT;
+    if ((to_set & ours) != 0 && !cluster_lacks_preconditions(fuse_request_fs(req))) {
+        name_access_caller(req, inode, NEEDS_OWNER, &credentials);
+        command.credentials = pack_binary(buf_bytes(&credentials));
+        command.needs = NEEDS_OWNER;
+    }
+    dir_command_start(req, &target, &command, ERRNO_DIRECTORY, inode->number);
+    buf_deinit(&credentials);
+}
+
 void ops_setattr(
     fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, struct fuse_file_info *fi)
 {
@@ -101,12 +132,12 @@ void ops_setattr(
     uint64_t directory_mtime_ns =
         (to_set & times) != 0 ? mtime_of(inode, attr, to_set, true) : inode->time_ns;
     if (inode->kind == INODE_DIRECTORY) {
-        ops_setattr_dir(req, inode, attr, to_set, directory_mtime_ns);
+        setattr_directory(req, inode, attr, to_set, directory_mtime_ns);
         return;
     }
     if (!cluster_lacks_files(fuse_request_fs(req)) && inode->type == S_IFDIR &&
         (to_set & (FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0) {
-        ops_setattr_dir(req, inode, attr, to_set, directory_mtime_ns);
+        setattr_directory(req, inode, attr, to_set, directory_mtime_ns);
         return;
     }
     if (fs_has_files_at(fuse_request_fs(req), inode->path) &&
