@@ -22,7 +22,7 @@ def names(path, begin, end, pattern):
 def operations():
     proto = "raftstore/wire/holdfast.proto"
     bodies = names(proto, "\nmessage ClientFrame {", "}", r"\n    \w+ (\w+) = ")
-    listener = "raftstore/listener/listener_request.c"
+    listener = "raftstore/listener/listener_admin.c"
     endpoints = names("tools/gateway/core/metrics.h", "enum endpoint_kind {", "}", r"\bENDPOINT_(\w+)")
     groups = {
         "frame": bodies,
