@@ -34,9 +34,7 @@ cli_run_files = [cli_name_files, files(
   'cli/run/helper.c',
   'cli/run/mount_path.c',
   'cli/run/pgoptions.c',
-  'cli/run/resident.c',
   'cli/run/service.c',
-  'cli/run/witness.c',
 )]
 cli_acquire_files = files('cli/core/grant.c', 'cli/run/acquire.c')
 holdfast = executable(
@@ -93,7 +91,6 @@ holdfast = executable(
     'cli/doctor/check_addresses.c',
     'cli/doctor/check_cluster.c',
     'cli/doctor/check_host.c',
-    'cli/doctor/check_gateway.c',
     'cli/doctor/check_members.c',
     'cli/doctor/check_mounts.c',
     'cli/doctor/check_options.c',
@@ -129,11 +126,9 @@ holdfast = executable(
     'cli/run/missing_mount.c',
     'cli/run/nested.c',
     'cli/run/hold.c',
-    'cli/run/stand_in.c',
     'cli/run/wait_message.c',
     'cli/admin/snapshot.c',
     'cli/status/status.c',
-    'cli/status/quotas.c',
     'cli/help/suggest.c',
     'cli/status/query_nodes.c',
     'cli/term/terminal.c',

@@ -14,10 +14,10 @@
 #include "fs/sys/crash_context.h"
 #include "fs/sys/host.h"
 #include "fs/sys/mount_point.h"
-#include "fs/sys/stderr_capture.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
+#include "raftstore/base/log_out.h"
 #include "raftstore/base/sanitized.h"
 
 #include <assert.h>
@@ -29,6 +29,7 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mount.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -399,6 +400,55 @@ static int begin(struct fuse_channel *c, int fd)
     int r = watch_device(c);
     c->mounted = r == 0;
     return r < 0 ? r : cached_size_open(&c->fs->sizes, c->loop, fd);
+}
+
+/* Captures the standard error of a child process that a library starts.  fusermount3 reports only
+ * there why it refuses to mount. */
+struct stderr_capture {
+    int stderr_fd; /* The original standard error; -1 if nothing is being captured. */
+    int pipe_fd;   /* Read end of the pipe that replaces standard error. */
+};
+
+/* Redirect standard error to a pipe.  The child process must exit before stderr_capture_end(). */
+static void stderr_capture_begin(struct stderr_capture *o)
+{
+    int fds[2];
+    *o = (struct stderr_capture){.stderr_fd = -1, .pipe_fd = -1};
+    if (pipe2(fds, O_CLOEXEC | O_NONBLOCK) < 0) /* Output beyond the pipe's capacity is lost. */
+        return;
+    o->stderr_fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+    if (o->stderr_fd >= 0 && dup2(fds[1], STDERR_FILENO) >= 0) {
+        o->pipe_fd = fds[0];
+    } else {
+        if (o->stderr_fd >= 0)
+            (void)close(o->stderr_fd);
+        o->stderr_fd = -1;
+        (void)close(fds[0]);
+    }
+    (void)close(fds[1]);
+}
+
+/* Restore standard error and write the captured text to it.
+ *
+ * @ret_last: receives the last captured line that is not one of the daemon's own log lines;
+ * unchanged if there is none. */
+static void stderr_capture_end(struct stderr_capture *o, char *ret_last, size_t size)
+{
+    char text[8192];
+    if (o->stderr_fd < 0)
+        return;
+    (void)dup2(o->stderr_fd, STDERR_FILENO); /* Cannot fail: both descriptors are open. */
+    (void)close(o->stderr_fd);
+    ssize_t n = read(o->pipe_fd, text, sizeof text - 1);
+    (void)close(o->pipe_fd);
+    if (n <= 0)
+        return;
+    text[n] = '\0';
+    (void)log_out(bytes_of(text, (size_t)n)); /* Forward the captured text to the log. */
+    char *rest = text, *line;
+    while ((line = strsep(&rest, "\n")) != NULL)
+        if (line[0] != '\0' && strncmp(line, "ts=", 3) != 0)
+            (void)snprintf(ret_last, size, "%s", line);
 }
 
 /* Root mounts directly, because libfuse would run /bin/mount and /bin/umount, which some systems

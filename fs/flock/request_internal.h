@@ -4,7 +4,6 @@
  *     acquire.c            the state machine
  *     request_state.c      its legal states and transitions
  *     grant_check.c        verifying that a grant is the lock that the caller asked for
- *     removal_check.c      verifying that a removed file is the one that the caller waits for
  *     interrupt_timeout.c  timeouts, interrupts and orphans
  *     rollback.c           undoing grants that no caller receives
  *     release.c            asynchronous releases
@@ -275,11 +274,5 @@ void lock_request_check_place(struct lock_request *r, uint64_t token);
 
 /* Release a grant to a request whose owner has been dropped. */
 void lock_request_release_grant(struct lock_request *r, uint64_t token);
-
-/* ---- removal_check.c ---- */
-
-/* Return true if the removed file that has ended a wait may not be the descriptor's file.  The
- * request then continues. */
-bool lock_request_doubts_removal(struct lock_request *r);
 
 #endif

@@ -48,7 +48,7 @@ void revalidate_lock_owner(struct fs *fs, struct lock_owner *l, enum loss_reason
 /* Queue a check that the cluster still has this lease. */
 void revalidate_lease(struct fs *fs, const struct lease *h);
 
-/* Queue a search for holds of the session that have no local owner (fs/flock/stale_hold.h). */
+/* Queue a search for holds of the session that have no local owner. */
 void revalidate_session(struct fs *fs);
 
 #endif

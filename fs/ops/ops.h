@@ -66,12 +66,6 @@ void ops_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct
 void ops_setlk(
     fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct flock *lock, int sleep);
 
-/* poll.c */
-void ops_poll(fuse_req_t req,
-              fuse_ino_t ino,
-              struct fuse_file_info *fi,
-              struct fuse_pollhandle *wake_by);
-
 /* symlink.c */
 void ops_symlink(fuse_req_t req, const char *text, fuse_ino_t parent, const char *name);
 void ops_readlink(fuse_req_t req, fuse_ino_t ino);
@@ -86,9 +80,6 @@ void ops_rename(fuse_req_t req,
                 fuse_ino_t new_parent,
                 const char *new_name,
                 unsigned flags);
-
-/* mknod.c */
-void ops_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t device);
 
 /* The handler table for libfuse. */
 extern const struct fuse_lowlevel_ops fs_ops;

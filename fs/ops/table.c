@@ -1,6 +1,12 @@
-/* The table of FUSE operations, and the handler of FUSE_INIT. */
+/* The table of FUSE operations, and the short handlers of INIT, MKNOD and POLL. */
+#include "fs/core/reply.h"
+#include "fs/file/handle.h"
 #include "fs/ops/ops.h"
 #include "fs/watch/inotify.h"
+#include "fs/watch/inotify_replies.h"
+#include "fs/watch/poller.h"
+
+#include <errno.h>
 
 static void on_init(void *userdata, struct fuse_conn_info *conn)
 {
@@ -21,6 +27,31 @@ static void on_init(void *userdata, struct fuse_conn_info *conn)
      * this large anyway. */
     conn->max_write = 1u << 20;
     inotify_start(fs);
+}
+
+/* FUSE handler for MKNOD. Only the daemon's own thread may use it, to generate inotify events.
+ *
+ * Devices, sockets and FIFOs are not supported. Regular files arrive as CREATE. */
+static void
+ops_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t device)
+{
+    (void)device;
+    if (inotify_is_replay_request(req))
+        inotify_reply_create(req, parent, name, mode & S_IFMT);
+    else
+        (void)fs_reply_err(req, EPERM);
+}
+
+/* Handle poll(2) on an open file. Replies immediately from local state, without a query. */
+static void
+ops_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct fuse_pollhandle *wake_by)
+{
+    struct handle *h = handle_of(req, fi);
+    (void)ino;
+    if (h != NULL)
+        (void)fs_reply_poll(req, poll_events(h, wake_by != NULL)); /* Fails only after unmount. */
+    if (wake_by != NULL)
+        fuse_pollhandle_destroy(wake_by);
 }
 
 const struct fuse_lowlevel_ops fs_ops = {

@@ -5,7 +5,6 @@
  *     quota.c           limits on connections
  *     connection.c      one client and its node: handshake and forwarding
  *     spare.c           a connection to the leader for the next client
- *     legacy_clients.c  clients of version 0.2.0 that no longer send the key
  *     request.c         authorizing and forwarding requests in order
  *     lookup.c          querying the facts that authorization needs
  *     permissions.c     the authorization rules
@@ -170,12 +169,6 @@ void proxy_spare_prepare(struct proxy *r, const char *host, const char *address)
 /* Return the spare connection from this host to this node, or NULL.  The caller must start the stream. */
 struct stream *proxy_spare_take(struct proxy *r, const char *host, const char *address);
 void proxy_spare_close(struct proxy *r);
-
-/* ---- legacy_clients.c ----------------------------------------------------------------------- */
-
-/* Return true if the client may connect without the socket's key, as a version 0.2.0 client does
- * after a live upgrade of the mount. */
-bool proxy_legacy_admits(const struct proxy_connection *l, const Hf__ClientHello *hello);
 
 /* ---- request.c ---------------------------------------------------------------------- */
 

@@ -1,5 +1,5 @@
 # Responses to client queries, built from the lock table.
-query_sources = files('member_address.c', 'query.c', 'query_public.c', 'status_quotas.c')
+query_sources = files('member_address.c', 'query.c')
 
 # The protocol between nodes, over any kind of stream.
 peers_sources = files(
@@ -56,7 +56,6 @@ holdfastd = executable(
   'check.c',
   'main.c',
   'options.c',
-  'quota_option.c',
   dependencies: [node_dep, telemetry_otlp_dep],
   install: true,
   install_dir: get_option('sbindir'),

@@ -326,12 +326,6 @@ void query_members(struct node *n, struct arena *arena, Hf__QueryReply *reply);
 /* status.c */
 Hf__Status *status_make(struct node *n, struct arena *arena);
 Hf__Counts *status_counts(struct node *n, struct arena *arena);
-/* Add the quotas to a status response. If `with_users` is true, include the largest consumers of
- * each quota. */
-void status_add_quotas(const struct lock_table *table,
-                       struct arena *arena,
-                       bool with_users,
-                       Hf__Counts *counts);
 
 /* admin.c */
 enum replica_status admin_begin(

@@ -1,15 +1,18 @@
 /* Build responses to client queries from the applied lock table. */
 #include "raftstore/lock/resolve.h"
 
+#include "holdfast.pb-c.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/listener/access.h"
+#include "raftstore/lock/lock.h"
 #include "raftstore/lock/record.h"
 #include "raftstore/lock/view.h"
 #include "raftstore/node/node_internal.h"
-#include "raftstore/node/query_public.h"
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/pack.h"
+
+#include <sys/stat.h>
 
 /* Size limit of a response. It leaves room in the frame for one more entry. */
 #define BYTES_MAX (FRAME_NODE_BYTES_MAX - 1280u * 1024u)
@@ -490,6 +493,44 @@ void query_members(struct node *n, struct arena *arena, Hf__QueryReply *reply)
         reply->members[reply->n_members++] = member_make(n, arena, &c->servers[i]);
 }
 
+static Hf__Quota *quota_make(const struct lock_table *table,
+                             struct arena *arena,
+                             enum lock_resource resource,
+                             bool with_users)
+{
+    struct lock_quota_view v = lock_quota(table, resource);
+    Hf__Quota *q = arena_alloc(arena, sizeof *q);
+    hf__quota__init(q);
+    q->resource = resource;
+    q->quota = v.quota;
+    q->total = v.total;
+    q->n_users = with_users ? v.n_users : 0;
+    q->users = arena_alloc(arena, LOCK_TOP_USERS * sizeof(Hf__Usage *));
+    for (size_t i = 0; i < q->n_users; i++) {
+        q->users[i] = arena_alloc(arena, sizeof *q->users[i]);
+        hf__usage__init(q->users[i]);
+        q->users[i]->user = pack_binary(v.users[i].name);
+        q->users[i]->used = v.users[i].used;
+    }
+    return q;
+}
+
+/* Add the quotas to a status response. If `with_users` is true, include the largest consumers of
+ * each quota. */
+static void status_add_quotas(const struct lock_table *table,
+                              struct arena *arena,
+                              bool with_users,
+                              Hf__Counts *counts)
+{
+    if (lock_level(table) < LOCK_LEVEL_FAIRNESS)
+        return;
+    counts->n_quotas =
+        lock_level(table) < LOCK_LEVEL_SESSION_QUOTA ? LOCK_RESOURCE_SESSIONS : LOCK_RESOURCES;
+    counts->quotas = arena_alloc(arena, LOCK_RESOURCES * sizeof(Hf__Quota *));
+    for (unsigned i = 0; i < counts->n_quotas; i++)
+        counts->quotas[i] = quota_make(table, arena, (enum lock_resource)i, with_users);
+}
+
 static void
 respond_body(struct node *n, struct gather *g, const Hf__Query *q, Hf__QueryReply *reply)
 {
@@ -535,6 +576,41 @@ respond_body(struct node *n, struct gather *g, const Hf__Query *q, Hf__QueryRepl
         reply->code = LOCK_INVALID;
         break;
     }
+}
+
+static bool take_first_mode(void *arg, const struct lock_hold_view *hold)
+{
+    *(uint32_t *)arg = hold->holder.perm;
+    return false;
+}
+
+static void filter_node(const struct lock_table *table, Hf__Node *node)
+{
+    /* The modes come from the table, because a response may omit the file and the first hold. */
+    struct bytes path = pack_bytes(node->path);
+    struct lock_node_view view = lock_lookup(table, path);
+    bool has_file = view.file.id != 0;
+    uint32_t perm = has_file ? view.file.perm : view.perm;
+    if (!has_file && view.type == LOCK_NODE_LOCK)
+        lock_node_holds(table, &view, take_first_mode, &perm);
+    bool is_public =
+        (perm & S_IROTH) != 0 && !lock_path_is_removed(path) && lock_node_is_reachable(&view);
+    if (!is_public && node->file != NULL)
+        node->file->text.len = 0;
+    for (size_t i = 0; i < node->n_holds && !is_public; i++)
+        node->holds[i]->note.len = 0;
+}
+
+/* Implements Query.public_only, which a gateway without authentication sets.
+ *
+ * Remove from a response the contents and notes that a mount would not show to a user who is
+ * neither the owner nor in the group. */
+static void query_keep_public(const struct lock_table *table, Hf__QueryReply *reply)
+{
+    for (size_t i = 0; i < reply->n_nodes; i++)
+        filter_node(table, reply->nodes[i]);
+    if (reply->blocked_by != NULL)
+        filter_node(table, reply->blocked_by);
 }
 
 void query_respond(void *arg,

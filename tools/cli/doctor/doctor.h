@@ -5,7 +5,6 @@
  *     check_options.c   the options of this host's node and mount services
  *     check_host.c      the node's user, certificates, policy and data directory
  *     check_mounts.c    active mounts, and those configured in /etc/fstab or as services
- *     check_gateway.c   the gateway that is configured on this host
  *     check_services.c  whether this host is a clone, and its services run and return after a reboot
  *     check_access.c    whether the cluster accepts and renews this host's certificates
  *     check_addresses.c the node addresses with which clients start
@@ -150,11 +149,6 @@ void doctor_renewals(struct doctor *d, const struct nodes_report *s);
  * an administrator's certificate.  The caller frees them. */
 char *doctor_expiry_remedy(const char *dir);
 char *doctor_reissue_remedy(const char *dir);
-
-/* ---- check_gateway.c ------------------------------------------------------------------------- */
-
-/* Check this host's gateway, if any.  An empty `route` receives the gateway's way to the cluster. */
-void doctor_gateway(struct doctor *d, struct doctor_route *route);
 
 /* ---- check_services.c ------------------------------------------------------------------------ */
 

@@ -7,6 +7,7 @@
 #include "tools/cli/run/run.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -284,6 +285,32 @@ static int start_guard(struct child *c, char **command, int *ret_link_fd)
     (void)close(fds[1]);
     c->guard = c->descendants.guard = pid > 0 ? pid : 0;
     return pid > 0 ? 0 : pid;
+}
+
+static void witness_send(int fd, struct signal_note note)
+{
+    if (send(fd, &note, sizeof note, MSG_NOSIGNAL) < 0)
+        _exit(0);
+}
+
+/* Run the witness, in a new child process that blocks all signals.
+ * The reply to a request follows the notes of all signals that arrived before the request. */
+static _Noreturn void witness_run(int link_fd)
+{
+    int signal_fd = helper_begin("run-witness", link_fd);
+    struct pollfd fds[] = {{.fd = link_fd, .events = POLLIN}, {.fd = signal_fd, .events = POLLIN}};
+    for (;;) {
+        struct signalfd_siginfo info;
+        struct signal_note request;
+        (void)poll(fds, 2, -1);
+        ssize_t n = recv(link_fd, &request, sizeof request, MSG_DONTWAIT);
+        if (n == 0)
+            _exit(0);
+        while (read(signal_fd, &info, sizeof info) == (ssize_t)sizeof info)
+            witness_send(link_fd, (struct signal_note){(int)info.ssi_signo, info.ssi_pid});
+        if (n > 0)
+            witness_send(link_fd, request);
+    }
 }
 
 static int start_witness(struct child *c)

@@ -66,11 +66,10 @@ struct guard_config {
     void *keep_arg;
 };
 
-/* Run the guard or the witness in a new child process that blocks all signals. */
+/* Run the guard in a new child process that blocks all signals. */
 _Noreturn void guard_run(const struct guard_config *config);
-_Noreturn void witness_run(int link_fd);
 
-/* ---- helper.c: what both have in common ---- */
+/* ---- helper.c: what the guard and the witness have in common ---- */
 
 /* Record the command line's memory, for helper_begin().  Call this before `argv` is permuted. */
 void helper_set_command_line(int argc, char **argv);

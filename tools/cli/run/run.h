@@ -7,9 +7,6 @@
  *     child.c          starts the command; follows its state, also in job control
  *     forward.c        forwards signals
  *     guard.c          the process that ends the job if this one dies or stops (guard.h)
- *     witness.c        the process that tells a signal to the group from one to this process
- *     resident.c       locks the guard's memory
- *     stand_in.c       renews the locks from the guard
  *     service.c        passes systemd's protocols through
  *     descendants.c    tracks the command's descendants
  *     nested.c         detects locks that an enclosing run already holds
@@ -264,14 +261,11 @@ uint64_t child_fatal_signal_bit(int status);
 /* Continue the guard and the witness if a signal has stopped them. */
 void child_continue_helpers(const struct child *c);
 
-/* ---- forward.c, resident.c, service.c -------------------------------------------------------- */
+/* ---- forward.c, service.c -------------------------------------------------------------------- */
 
 /* Handle this process's pending signals, or one that the guard has received. */
 void forward_read_signals(struct child *c);
 void forward_from_guard(struct child *c, struct signal_note note);
-
-/* Lock the guard's code and data, and the memory that it shares, as far as that is allowed. */
-void resident_lock_memory(const void *shared, size_t size);
 
 /* Keep systemd from timing out a service that waits for its locks, until the caller stops the timer. */
 void service_begin_wait(uv_timer_t *timer);
@@ -358,7 +352,7 @@ struct run {
     uint64_t kept_boot_ns;  /* The locks cannot expire before this time. */
     uint64_t least_boot_ns; /* End of the minimum hold time (--at-least). */
     uv_timer_t renew_timer; /* Periodically checks whether leases need renewal. */
-    /* Used by stand_in.c, in the guard. */
+    /* Used by run_keep_locks(), in the guard. */
     bool is_standing_in;
     uint64_t stand_in_boot_ns; /* When the leases are renewed next. */
 };
@@ -461,11 +455,6 @@ void run_hold_end(struct run *r, int exit_code);
 
 /* Stop tracking the leases.  Call this before closing the client. */
 void run_hold_deinit(struct run *r);
-
-/* ---- stand_in.c ------------------------------------------------------------------------------ */
-
-/* The callback guard_config.keep_locks.  @arg: the run. */
-void run_keep_locks(void *arg);
 
 /* ---- The subcommand -------------------------------------------------------------------------- */
 

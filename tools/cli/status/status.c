@@ -1,11 +1,11 @@
 /* `holdfast status`: prints the status of every node as a table, as JSON or as a health check. */
 #include "tools/cli/status/status.h"
 #include "tools/cli/status/query_nodes.h"
-#include "tools/cli/status/quotas.h"
 #include "tools/cli/status/wrap.h"
 
 #include "raftstore/base/json_set.h"
 #include "raftstore/base/text_file.h"
+#include "tools/cli/core/cli.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -148,6 +148,43 @@ static void print_mount(const struct cli *cli)
 }
 
 /* ---- The cluster ----------------------------------------------------------------------------- */
+
+/* Return a JSON array with one object per quota; empty for a cluster below feature level 5, which
+ * introduced quotas. */
+static json_t *status_quotas_json(const Hf__Counts *counts)
+{
+    json_t *all = json_array();
+    for (size_t i = 0; i < counts->n_quotas; i++) {
+        const Hf__Quota *q = counts->quotas[i];
+        json_t *users = json_array();
+        for (size_t j = 0; j < q->n_users; j++)
+            (void)json_array_append_new(users, json_pack("{sosI}", "user",
+                                                         text_json(pack_bytes(q->users[j]->user)),
+                                                         "used", (json_int_t)q->users[j]->used));
+        (void)json_array_append_new(
+            all, json_pack("{sssIsIso}", "name", lock_resource_name(q->resource), "quota",
+                           (json_int_t)q->quota, "total", (json_int_t)q->total, "largest", users));
+    }
+    return all;
+}
+
+/* Print one line for each quota with non-zero usage. */
+static void status_quotas_print(const Hf__Counts *counts)
+{
+    for (size_t i = 0; i < counts->n_quotas; i++) {
+        const Hf__Quota *q = counts->quotas[i];
+        struct buf users = BUF_INIT;
+        if (q->n_users == 0)
+            continue;
+        for (size_t j = 0; j < q->n_users; j++) {
+            buf_printf(&users, "%s%" PRIu64 " by ", j > 0 ? ", " : "", q->users[j]->used);
+            text_add(&users, pack_bytes(q->users[j]->user));
+        }
+        print_wrapped("quota %s: %" PRIu64 " per user; used: %.*s", lock_resource_name(q->resource),
+                      q->quota, (int)users.size, (const char *)users.data);
+        buf_deinit(&users);
+    }
+}
 
 /* Return the status as JSON.  The caller keeps its reference to `problems`. */
 static json_t *status_json(const struct cli *cli, const struct nodes_report *s, json_t *problems)
