@@ -8,15 +8,15 @@
 
 #include <stdlib.h>
 
-#include "raftstore/auth/base64url.h"
 #include "raftstore/auth/json.h"
-#include "raftstore/auth/jwks.h"
-#include "raftstore/auth/jws.h"
-#include "raftstore/auth/jwt.h"
 #include "raftstore/auth/policy.h"
 #include "raftstore/auth/policy_rights.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/lock_name.h"
+#include "tools/gateway/codec/base64url.h"
+#include "tools/gateway/token/jwks.h"
+#include "tools/gateway/token/jws.h"
+#include "tools/gateway/token/jwt.h"
 
 static void try_base64url(struct bytes text)
 {

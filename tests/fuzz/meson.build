@@ -29,7 +29,7 @@ fuzz_admin_deps = [jansson_dep, replica_dep, telemetry_audit_dep, tls_dep, uv_de
 fuzz_targets = {
   'auth': {
     'sources': [files('auth.c')],
-    'dependencies': [auth_dep],
+    'dependencies': [token_dep],
   },
   'certificates': {
     'sources': [files('certificates.c'), fuzz_admin_node],
@@ -51,7 +51,7 @@ fuzz_targets = {
       gateway_core_files,
     ],
     'dependencies': [
-      auth_fetch_dep,
+      token_dep,
       gnutls_dep,
       jansson_dep,
       microhttpd_dep,

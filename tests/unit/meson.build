@@ -75,7 +75,7 @@ unit_tests = {
     'c_args': '-DSAVED_CHECKED',
   },
   'gateway': {
-    'deps': [auth_dep, client_dep, gnutls_dep],
+    'deps': [token_dep, client_dep, gnutls_dep],
     'objects': holdfast_gateway.extract_objects(gateway_core_files),
   },
   'gateway_bodies': {
@@ -97,11 +97,11 @@ unit_tests = {
     ),
   },
   'gateway_options': {
-    'deps': [auth_fetch_dep, client_dep, telemetry_otlp_dep],
+    'deps': [token_dep, client_dep, telemetry_otlp_dep],
     'objects': holdfast_gateway.extract_objects('config/options.c', gateway_core_files),
   },
   'gateway_query': {
-    'deps': [auth_dep, client_dep, gnutls_dep],
+    'deps': [token_dep, client_dep, gnutls_dep],
     'objects': holdfast_gateway.extract_objects(gateway_core_files),
   },
   'history': {'deps': [history_dep], 'sources': ['history_harness.c'], 'timeout': 120},
@@ -403,7 +403,7 @@ foreach name : [
       'test_' + name,
       'test_@0@.c'.format(name),
       link_with: auth_test_support,
-      dependencies: [auth_fetch_dep, cmocka_dep, name == 'jwks_source' ? virtual_time_dep : []],
+      dependencies: [token_dep, cmocka_dep, name == 'jwks_source' ? virtual_time_dep : []],
     ),
     suite: ['unit', 'slow'],
     env: {'MAKE_TOKENS': meson.current_source_dir() / 'make_tokens.py'},

@@ -1,4 +1,4 @@
-/* Tests raftstore/auth/authenticator.c as a whole, on a loop, with keys and a policy in files. */
+/* Tests tools/gateway/token/authenticator.c as a whole, on a loop, with keys and a policy in files. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,10 +6,10 @@
 
 #include <cmocka.h>
 
-#include "raftstore/auth/authenticator.h"
-#include "raftstore/auth/jwks_fetch.h"
-#include "raftstore/auth/password_queue.h"
 #include "tests/unit/made_tokens.h"
+#include "tools/gateway/token/authenticator.h"
+#include "tools/gateway/token/jwks_fetch.h"
+#include "tools/gateway/token/password_queue.h"
 
 #include <errno.h>
 #include <gnutls/gnutls.h>

@@ -6,9 +6,9 @@
 
 #include <cmocka.h>
 
-#include "raftstore/auth/base64url.h"
-#include "raftstore/auth/jwks.h"
-#include "raftstore/auth/jws.h"
+#include "tools/gateway/codec/base64url.h"
+#include "tools/gateway/token/jwks.h"
+#include "tools/gateway/token/jws.h"
 
 #include <errno.h>
 #include <stdio.h>

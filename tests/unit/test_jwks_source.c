@@ -6,10 +6,10 @@
 
 #include <cmocka.h>
 
-#include "raftstore/auth/jwks_retry.h"
-#include "raftstore/auth/jwks_source.h"
-#include "raftstore/auth/openid.h"
 #include "tests/unit/support.h"
+#include "tools/gateway/token/jwks_retry.h"
+#include "tools/gateway/token/jwks_source.h"
+#include "tools/gateway/token/openid.h"
 
 #include <errno.h>
 #include <netinet/in.h>

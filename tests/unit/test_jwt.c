@@ -7,10 +7,10 @@
 
 #include <cmocka.h>
 
-#include "raftstore/auth/jwt.h"
-#include "raftstore/auth/token_cache.h"
 #include "raftstore/base/buf.h"
 #include "tests/unit/made_tokens.h"
+#include "tools/gateway/token/jwt.h"
+#include "tools/gateway/token/token_cache.h"
 
 #include <stdio.h>
 #include <stdlib.h>

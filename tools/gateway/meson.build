@@ -26,6 +26,30 @@ embedded_c = custom_target(
   command: [find_program('python3'), files('embed.py'), '@OUTPUT@', '@INPUT@'],
 )
 
+# Authentication: access tokens and their key sets.
+token_deps = [auth_dep, curl_dep, uv_dep]
+token_lib = static_library(
+  'token',
+  files(
+    'codec/base64url.c',
+    'token/authenticator.c',
+    'token/jwk.c',
+    'token/jwks.c',
+    'token/jwks_fetch.c',
+    'token/jwks_read.c',
+    'token/jwks_retry.c',
+    'token/jwks_source.c',
+    'token/jws.c',
+    'token/jwt.c',
+    'token/jwt_names.c',
+    'token/openid.c',
+    'token/password_queue.c',
+    'token/token_cache.c',
+  ),
+  dependencies: token_deps,
+)
+token_dep = declare_dependency(link_with: token_lib, dependencies: token_deps)
+
 gateway_core_files = files(
   'config/fleetlock_slots.c',
   'core/grant_cache.c',
@@ -92,7 +116,7 @@ holdfast_gateway = executable(
   gateway_core_files,
   embedded_c,
   dependencies: [
-    auth_fetch_dep,
+    token_dep,
     client_dep,
     gnutls_dep,
     jansson_dep,

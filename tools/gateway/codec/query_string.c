@@ -1,8 +1,8 @@
 #include "tools/gateway/codec/query_string.h"
 
-#include "raftstore/auth/base64url.h"
 #include "raftstore/base/duration.h"
 #include "raftstore/base/protocol.h"
+#include "tools/gateway/codec/base64url.h"
 #include "tools/gateway/codec/owner_id.h"
 
 #include <errno.h>

@@ -1,6 +1,5 @@
 #include "tools/gateway/config/check_config.h"
 
-#include "raftstore/auth/jwks_read.h"
 #include "raftstore/auth/passwords.h"
 #include "raftstore/auth/policy.h"
 #include "raftstore/base/option_check.h"
@@ -9,6 +8,7 @@
 #include "raftstore/base/utf8.h"
 #include "raftstore/telemetry/otlp.h"
 #include "raftstore/tls/tls_check.h"
+#include "tools/gateway/token/jwks_read.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,7 +1,5 @@
 #include "tools/gateway/config/options.h"
 
-#include "raftstore/auth/jwt.h"
-#include "raftstore/auth/openid.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/duration.h"
 #include "raftstore/base/option_reader.h"
@@ -9,6 +7,8 @@
 #include "raftstore/base/version.h"
 #include "raftstore/telemetry/otel_variables.h"
 #include "raftstore/telemetry/otlp.h"
+#include "tools/gateway/token/jwt.h"
+#include "tools/gateway/token/openid.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* Authenticates, authorizes and rate-limits HTTP requests, using raftstore/auth/authenticator.h. */
+/* Authenticates, authorizes and rate-limits HTTP requests, using tools/gateway/token/authenticator.h. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_HTTP_AUTH_H
 #define HOLDFAST_TOOLS_GATEWAY_HTTP_AUTH_H
 

@@ -20,10 +20,10 @@
 #ifndef HOLDFAST_TOOLS_GATEWAY_HTTP_REQUEST_H
 #define HOLDFAST_TOOLS_GATEWAY_HTTP_REQUEST_H
 
-#include "raftstore/auth/authenticator.h"
 #include "raftstore/base/buf.h"
 #include "tools/gateway/core/gateway.h"
 #include "tools/gateway/core/metrics.h"
+#include "tools/gateway/token/authenticator.h"
 
 #include <microhttpd.h>
 

@@ -1,6 +1,5 @@
 #include "tools/gateway/server/lifecycle.h"
 
-#include "raftstore/auth/authenticator.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/version.h"
@@ -13,6 +12,7 @@
 #include "tools/gateway/core/certificate_expiry.h"
 #include "tools/gateway/core/metrics.h"
 #include "tools/gateway/server/server.h"
+#include "tools/gateway/token/authenticator.h"
 
 #include <assert.h>
 #include <stdio.h>

@@ -3,8 +3,8 @@
  * The key, never the token, determines the allowed algorithms: RS256 to RS512 and PS256 to PS512
  * for RSA, and the curve's one algorithm otherwise. A key with an "alg" field allows only that
  * algorithm. HMAC is not supported. Pure. */
-#ifndef HOLDFAST_AUTH_JWK_H
-#define HOLDFAST_AUTH_JWK_H
+#ifndef HOLDFAST_TOOLS_GATEWAY_TOKEN_JWK_H
+#define HOLDFAST_TOOLS_GATEWAY_TOKEN_JWK_H
 
 #include "raftstore/base/bytes.h"
 

@@ -1,4 +1,4 @@
-#include "raftstore/auth/password_queue.h"
+#include "tools/gateway/token/password_queue.h"
 
 #include <assert.h>
 #include <stdlib.h>

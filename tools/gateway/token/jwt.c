@@ -1,4 +1,4 @@
-#include "raftstore/auth/jwt.h"
+#include "tools/gateway/token/jwt.h"
 
 #include "raftstore/auth/json.h"
 #include "raftstore/base/buf.h"

@@ -1,11 +1,11 @@
-#include "raftstore/auth/jwks_fetch.h"
+#include "tools/gateway/token/jwks_fetch.h"
 
-#include "raftstore/auth/jwks.h"
 #include "raftstore/base/address.h"
 #include "raftstore/base/ca_bundle.h"
 #include "raftstore/base/text_file.h"
 #include "raftstore/base/url.h"
 #include "raftstore/base/version.h"
+#include "tools/gateway/token/jwks.h"
 
 #include <curl/curl.h>
 #include <errno.h>

@@ -1,8 +1,8 @@
-#include "raftstore/auth/jwks.h"
+#include "tools/gateway/token/jwks.h"
 
 #include "raftstore/auth/json.h"
-#include "raftstore/auth/jwk.h"
 #include "raftstore/base/buf.h"
+#include "tools/gateway/token/jwk.h"
 
 #include <assert.h>
 #include <errno.h>

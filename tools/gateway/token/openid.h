@@ -1,6 +1,6 @@
 /* Finds an issuer's key URL through OpenID Connect Discovery 1.0 or RFC 8414 metadata. Pure. */
-#ifndef HOLDFAST_AUTH_OPENID_H
-#define HOLDFAST_AUTH_OPENID_H
+#ifndef HOLDFAST_TOOLS_GATEWAY_TOKEN_OPENID_H
+#define HOLDFAST_TOOLS_GATEWAY_TOKEN_OPENID_H
 
 #include "raftstore/base/bytes.h"
 

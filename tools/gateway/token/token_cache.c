@@ -1,4 +1,4 @@
-#include "raftstore/auth/token_cache.h"
+#include "tools/gateway/token/token_cache.h"
 
 #include "raftstore/base/buf.h"
 

@@ -6,8 +6,8 @@
  * the keys. Certificates are always verified. Redirects are not followed, so credentials go only to
  * the configured server. The document is limited to JWKS_BYTES_MAX. libcurl's proxy environment
  * variables apply, except for loopback. */
-#ifndef HOLDFAST_AUTH_JWKS_FETCH_H
-#define HOLDFAST_AUTH_JWKS_FETCH_H
+#ifndef HOLDFAST_TOOLS_GATEWAY_TOKEN_JWKS_FETCH_H
+#define HOLDFAST_TOOLS_GATEWAY_TOKEN_JWKS_FETCH_H
 
 #include "raftstore/base/buf.h"
 

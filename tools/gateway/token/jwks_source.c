@@ -1,9 +1,9 @@
-#include "raftstore/auth/jwks_source.h"
+#include "tools/gateway/token/jwks_source.h"
 
-#include "raftstore/auth/jwks_read.h"
-#include "raftstore/auth/jwks_retry.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/url.h"
+#include "tools/gateway/token/jwks_read.h"
+#include "tools/gateway/token/jwks_retry.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -6,8 +6,8 @@
  * symmetric keys, and invalid or weak keys (RSA below 2048 bits, points off the curve).
  * jwks_skipped() gives the reasons. A document that contains a private key is rejected entirely,
  * because any reader of it can forge tokens. */
-#ifndef HOLDFAST_AUTH_JWKS_H
-#define HOLDFAST_AUTH_JWKS_H
+#ifndef HOLDFAST_TOOLS_GATEWAY_TOKEN_JWKS_H
+#define HOLDFAST_TOOLS_GATEWAY_TOKEN_JWKS_H
 
 #include "raftstore/base/bytes.h"
 

@@ -1,8 +1,8 @@
-#include "raftstore/auth/jwk.h"
+#include "tools/gateway/token/jwk.h"
 
-#include "raftstore/auth/base64url.h"
 #include "raftstore/auth/json.h"
 #include "raftstore/base/buf.h"
+#include "tools/gateway/codec/base64url.h"
 
 #include <gnutls/crypto.h>
 #include <stdlib.h>

@@ -11,12 +11,12 @@
  *   - An unknown key id triggers a fetch (jwks_source_refetch()), at most once per refetch_min_ms
  *     and never during a backoff, so that forged ids cannot flood the server.
  *   - The cache fails closed: a set that was not refreshed for stale_max_ms is no longer used. */
-#ifndef HOLDFAST_AUTH_JWKS_SOURCE_H
-#define HOLDFAST_AUTH_JWKS_SOURCE_H
+#ifndef HOLDFAST_TOOLS_GATEWAY_TOKEN_JWKS_SOURCE_H
+#define HOLDFAST_TOOLS_GATEWAY_TOKEN_JWKS_SOURCE_H
 
-#include "raftstore/auth/jwks.h"
-#include "raftstore/auth/jwks_fetch.h"
 #include "raftstore/base/clock.h"
+#include "tools/gateway/token/jwks.h"
+#include "tools/gateway/token/jwks_fetch.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
 /* Computes the backoff after a key server fails to provide usable keys. Pure. */
-#ifndef HOLDFAST_AUTH_JWKS_RETRY_H
-#define HOLDFAST_AUTH_JWKS_RETRY_H
+#ifndef HOLDFAST_TOOLS_GATEWAY_TOKEN_JWKS_RETRY_H
+#define HOLDFAST_TOOLS_GATEWAY_TOKEN_JWKS_RETRY_H
 
 #include "raftstore/base/random.h"
 

@@ -3,8 +3,8 @@
  * The decoder rejects padding, white space, other alphabets, impossible lengths and nonzero
  * trailing bits, so each byte string has exactly one encoding.  Nettle's decoder cannot replace it,
  * because that one skips white space and requires padding. */
-#ifndef HOLDFAST_AUTH_BASE64URL_H
-#define HOLDFAST_AUTH_BASE64URL_H
+#ifndef HOLDFAST_TOOLS_GATEWAY_CODEC_BASE64URL_H
+#define HOLDFAST_TOOLS_GATEWAY_CODEC_BASE64URL_H
 
 #include "raftstore/base/buf.h"
 #include "raftstore/base/bytes.h"

@@ -1,10 +1,10 @@
-#include "raftstore/auth/jwks_read.h"
+#include "tools/gateway/token/jwks_read.h"
 
 #include "raftstore/auth/json.h"
 #include "raftstore/auth/json_explain.h"
-#include "raftstore/auth/openid.h"
 #include "raftstore/base/text_file.h"
 #include "raftstore/base/url.h"
+#include "tools/gateway/token/openid.h"
 
 #include <errno.h>
 #include <stdlib.h>

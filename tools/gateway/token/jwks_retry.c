@@ -1,4 +1,4 @@
-#include "raftstore/auth/jwks_retry.h"
+#include "tools/gateway/token/jwks_retry.h"
 
 uint64_t jwks_retry_ms(uint64_t first_ms,
                        unsigned n_failures,

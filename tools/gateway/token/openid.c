@@ -1,4 +1,4 @@
-#include "raftstore/auth/openid.h"
+#include "tools/gateway/token/openid.h"
 
 #include "raftstore/auth/json.h"
 #include "raftstore/base/buf.h"

@@ -1,12 +1,12 @@
-#include "raftstore/auth/authenticator.h"
+#include "tools/gateway/token/authenticator.h"
 
-#include "raftstore/auth/jwt.h"
-#include "raftstore/auth/password_queue.h"
 #include "raftstore/auth/passwords.h"
-#include "raftstore/auth/token_cache.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/url.h"
+#include "tools/gateway/token/jwt.h"
+#include "tools/gateway/token/password_queue.h"
+#include "tools/gateway/token/token_cache.h"
 
 #include <assert.h>
 #include <errno.h>

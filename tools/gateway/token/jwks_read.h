@@ -1,11 +1,11 @@
 /* Loads a key set from a file or URL, following OpenID Connect discovery if needed.
  *
  * Blocking and thread-safe: call it from a worker thread or before the loop runs. */
-#ifndef HOLDFAST_AUTH_JWKS_READ_H
-#define HOLDFAST_AUTH_JWKS_READ_H
+#ifndef HOLDFAST_TOOLS_GATEWAY_TOKEN_JWKS_READ_H
+#define HOLDFAST_TOOLS_GATEWAY_TOKEN_JWKS_READ_H
 
-#include "raftstore/auth/jwks.h"
-#include "raftstore/auth/jwks_fetch.h"
+#include "tools/gateway/token/jwks.h"
+#include "tools/gateway/token/jwks_fetch.h"
 
 /* Fetch and parse a key set.
  * @issuer: if set, the URL may serve this issuer's OpenID configuration instead of keys.

@@ -7,11 +7,11 @@
  *   - AWS Cognito omits "aud".  With "token_use": "access", "client_id" serves as the audience.
  *   - IdentityServer omits "sub" for machine clients.  The subject is then "client:CLIENT_ID",
  *     which is distinct from a user with the same name as the client. */
-#ifndef HOLDFAST_AUTH_JWT_H
-#define HOLDFAST_AUTH_JWT_H
+#ifndef HOLDFAST_TOOLS_GATEWAY_TOKEN_JWT_H
+#define HOLDFAST_TOOLS_GATEWAY_TOKEN_JWT_H
 
-#include "raftstore/auth/jws.h"
-#include "raftstore/auth/jwt_names.h"
+#include "tools/gateway/token/jws.h"
+#include "tools/gateway/token/jwt_names.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -20,13 +20,13 @@
  *
  * With neither keys nor passwords, every caller has the subject "" and all permissions. Rate limits
  * still apply. */
-#ifndef HOLDFAST_AUTH_AUTHENTICATOR_H
-#define HOLDFAST_AUTH_AUTHENTICATOR_H
+#ifndef HOLDFAST_TOOLS_GATEWAY_TOKEN_AUTHENTICATOR_H
+#define HOLDFAST_TOOLS_GATEWAY_TOKEN_AUTHENTICATOR_H
 
-#include "raftstore/auth/jwks_source.h"
 #include "raftstore/auth/policy.h"
 #include "raftstore/auth/rate.h"
 #include "raftstore/base/clock.h"
+#include "tools/gateway/token/jwks_source.h"
 
 struct authenticator;
 

@@ -1,4 +1,4 @@
-#include "raftstore/auth/jwt_names.h"
+#include "tools/gateway/token/jwt_names.h"
 
 #include "raftstore/base/buf.h"
 

@@ -4,10 +4,10 @@
  * is checked at every use; the signature, issuer, audience and scope are rechecked only when the
  * keys change. Both the number of tokens and the total size of their roles are limited. Not
  * thread-safe. */
-#ifndef HOLDFAST_AUTH_TOKEN_CACHE_H
-#define HOLDFAST_AUTH_TOKEN_CACHE_H
+#ifndef HOLDFAST_TOOLS_GATEWAY_TOKEN_TOKEN_CACHE_H
+#define HOLDFAST_TOOLS_GATEWAY_TOKEN_TOKEN_CACHE_H
 
-#include "raftstore/auth/jwt.h"
+#include "tools/gateway/token/jwt.h"
 
 struct token_cache;
 

@@ -1,8 +1,8 @@
-#include "raftstore/auth/jws.h"
+#include "tools/gateway/token/jws.h"
 
-#include "raftstore/auth/base64url.h"
 #include "raftstore/auth/json.h"
-#include "raftstore/auth/jwk.h"
+#include "tools/gateway/codec/base64url.h"
+#include "tools/gateway/token/jwk.h"
 
 #include <stdlib.h>
 #include <strings.h>

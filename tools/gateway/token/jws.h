@@ -4,12 +4,12 @@
  * header that is not a JSON object or has duplicate keys; algorithms not in jwk.h, notably "none"
  * and HMAC; extensions ("crit", "b64", "zip"); and nested tokens ("cty"). Other header fields are
  * ignored, including those that supply a key ("jwk", "jku", "x5c", "x5u"). Pure. */
-#ifndef HOLDFAST_AUTH_JWS_H
-#define HOLDFAST_AUTH_JWS_H
+#ifndef HOLDFAST_TOOLS_GATEWAY_TOKEN_JWS_H
+#define HOLDFAST_TOOLS_GATEWAY_TOKEN_JWS_H
 
-#include "raftstore/auth/jwks.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/bytes.h"
+#include "tools/gateway/token/jwks.h"
 
 /* Maximum size of a token. Providers issue tokens of up to 12 kB (Entra ID with 200 groups), and
  * the gateway accepts 24 kB of headers. */

@@ -3,8 +3,8 @@
  * Providers encode them as a string, an array of strings, or the keys of an object. A malformed or
  * externally stored list is an error, never an empty list, because a deny rule may depend on it.
  * Pure. */
-#ifndef HOLDFAST_AUTH_JWT_NAMES_H
-#define HOLDFAST_AUTH_JWT_NAMES_H
+#ifndef HOLDFAST_TOOLS_GATEWAY_TOKEN_JWT_NAMES_H
+#define HOLDFAST_TOOLS_GATEWAY_TOKEN_JWT_NAMES_H
 
 #include <jansson.h>
 #include <stdbool.h>

@@ -1,4 +1,4 @@
-#include "raftstore/auth/base64url.h"
+#include "tools/gateway/codec/base64url.h"
 
 #include <errno.h>
 

@@ -5,11 +5,11 @@
  * requests with the same name and password share one verification.
  *
  * Call all functions on the loop thread. */
-#ifndef HOLDFAST_AUTH_PASSWORD_QUEUE_H
-#define HOLDFAST_AUTH_PASSWORD_QUEUE_H
+#ifndef HOLDFAST_TOOLS_GATEWAY_TOKEN_PASSWORD_QUEUE_H
+#define HOLDFAST_TOOLS_GATEWAY_TOKEN_PASSWORD_QUEUE_H
 
-#include "raftstore/auth/jwks_source.h"
 #include "raftstore/auth/passwords.h"
+#include "tools/gateway/token/jwks_source.h"
 
 #define PASSWORD_QUEUE_JOBS_MAX      512u   /* Pending verifications in total. */
 #define PASSWORD_QUEUE_PEER_JOBS_MAX 32u    /* Pending verifications per client address. */
