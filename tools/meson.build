@@ -19,6 +19,10 @@ shared_module('stalls-probe', 'bench/stalls_probe.c', dependencies: uv_dep, buil
 subdir('bench/peers_load')
 executable('fleet-load', 'bench/fleet_load.c', dependencies: client_dep, build_by_default: get_option('tests'))
 
+# The CA and the join protocol, with which the tests also create their certificates.
+ca_lib = static_library('ca', 'cli/setup/cert/ca.c', 'cli/setup/join/exchange.c', dependencies: tls_dep)
+ca_dep = declare_dependency(link_with: ca_lib, dependencies: tls_dep)
+
 # holdfast
 cli_text_files = files('cli/term/text_width.c', 'cli/core/output.c', 'cli/core/holder.c')
 cli_health_files = files('cli/status/health.c', 'cli/status/wrap.c')
@@ -142,7 +146,7 @@ holdfast = executable(
   cli_text_files,
   cli_top_files,
   cli_run_files,
-  dependencies: [auth_dep, client_dep, jansson_dep, telemetry_otlp_dep, uv_dep],
+  dependencies: [auth_dep, ca_dep, client_dep, jansson_dep, telemetry_otlp_dep, uv_dep],
   install: true,
 )
 

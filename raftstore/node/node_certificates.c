@@ -29,7 +29,6 @@
 #include "raftstore/base/json_set.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/text_file.h"
-#include "raftstore/tls/ca.h"
 #include "raftstore/tls/certificate.h"
 
 #include <stdlib.h>
@@ -204,7 +203,8 @@ void node_certificates_sweep(struct node *n)
 static bool is_short_lived(const struct certificate_call *c)
 {
     int64_t usual_s = json_integer_value(json_object_get(c->authority, "lifetime_s"));
-    return c->peer.lifetime_s + 2 * CERTIFICATE_SKEW_S < (usual_s > 0 ? usual_s : CA_LIFETIME_S);
+    return c->peer.lifetime_s + 2 * CERTIFICATE_SKEW_S <
+           (usual_s > 0 ? usual_s : CERTIFICATE_LIFETIME_S);
 }
 
 static const char *renew(const struct certificate_call *c)

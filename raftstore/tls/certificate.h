@@ -18,7 +18,11 @@
 /* Name of the file in that directory with a copy of the cluster's revocations and removals. */
 #define CERTIFICATE_REVOKED_FILE "revoked.json"
 
-#define CERTIFICATE_SKEW_S  3600 /* Certificates are backdated by this much, for clock skew. */
+#define CERTIFICATE_SKEW_S 3600 /* Certificates are backdated by this much, for clock skew. */
+
+/* The default lifetime: the longest validity that common TLS clients accept. */
+#define CERTIFICATE_LIFETIME_S (INT64_C(825) * 86400)
+
 #define CERTIFICATE_CA_NAME "Holdfast private authority" /* Prefix of a private CA's name. */
 
 struct certificate {

@@ -1,10 +1,8 @@
 tls_lib = static_library(
   'tls',
   files(
-    'ca.c',
     'certificate.c',
     'context.c',
-    'exchange.c',
     'expiry.c',
     'identity.c',
     'pem.c',

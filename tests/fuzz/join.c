@@ -4,9 +4,9 @@
  * Input: one request, with the placeholders of pki.h.  It is sent twice, like a retry. */
 #include "tests/fuzz/fuzz.h"
 
-#include "raftstore/tls/exchange.h"
 #include "tests/fuzz/pki.h"
 #include "tools/cli/setup/cert/cert.h"
+#include "tools/cli/setup/join/exchange.h"
 #include "tools/cli/setup/join/join_request.h"
 
 #include <fcntl.h>

@@ -25,7 +25,7 @@ fuzz_admin_node = fuzz_json + files(
   'admin_node.c',
   'quiet_io.c',
 )
-fuzz_admin_deps = [jansson_dep, replica_dep, telemetry_audit_dep, tls_dep, uv_dep]
+fuzz_admin_deps = [ca_dep, jansson_dep, replica_dep, telemetry_audit_dep, uv_dep]
 fuzz_targets = {
   'auth': {
     'sources': [files('auth.c')],
@@ -84,7 +84,7 @@ fuzz_targets = {
       fuzz_json,
       cli_joining_files,
     ],
-    'dependencies': [jansson_dep, tls_dep, uv_dep, wire_dep],
+    'dependencies': [ca_dep, jansson_dep, uv_dep, wire_dep],
     'c_args': ['-include', 'tests/fuzz/join_paths.h'],
   },
   'library': {

@@ -2,8 +2,8 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/text_file.h"
-#include "raftstore/tls/ca.h"
 #include "tests/fuzz/fuzz.h"
+#include "tools/cli/setup/cert/ca.h"
 
 #include <ftw.h>
 #include <stdio.h>

@@ -36,7 +36,7 @@ unit_tests = {
     'deps': [client_dep, jansson_dep, unistring_dep],
     'objects': holdfast.extract_objects(cli_text_files, cli_top_files),
   },
-  'cluster_join': {'deps': [tls_dep, jansson_dep], 'objects': holdfast.extract_objects(cli_joining_files)},
+  'cluster_join': {'deps': [ca_dep, jansson_dep], 'objects': holdfast.extract_objects(cli_joining_files)},
   'codes': {'deps': [lock_dep, wire_dep]},
   'command_fields': {'deps': [fs_dep]},
   'config_file': {'deps': [base_dep]},
@@ -122,7 +122,7 @@ unit_tests = {
   'proxy_permissions': {'deps': [fs_dep]},
   'record_compat': {'deps': [fs_dep, saved_pb_dep], 'sources': [saved_judge_sources]},
   'records': {'deps': [base_dep], 'link_args': '-Wl,--wrap=fallocate64'},
-  'saved_files': {'deps': [auth_dep, tls_dep]},
+  'saved_files': {'deps': [auth_dep, ca_dep]},
   'span': {'deps': [telemetry_otlp_dep]},
   'text_file': {'deps': [base_dep]},
   'trace': {'deps': [wire_dep]},
@@ -291,7 +291,7 @@ foreach name : [
       'test_' + name,
       'test_@0@.c'.format(name),
       link_with: node_test_support,
-      dependencies: [node_dep, cmocka_dep, virtual_time_dep],
+      dependencies: [ca_dep, node_dep, cmocka_dep, virtual_time_dep],
     ),
     suite: ['unit', 'slow'],
     priority: name in long_tests ? 10 : 0,
@@ -415,7 +415,7 @@ endforeach
 foreach name : ['tls', 'tls_certs', 'renewal']
   test(
     name,
-    executable('test_' + name, 'test_@0@.c'.format(name), dependencies: [tls_dep, cmocka_dep]),
+    executable('test_' + name, 'test_@0@.c'.format(name), dependencies: [ca_dep, cmocka_dep]),
     suite: ['unit', 'slow'],
   )
 endforeach

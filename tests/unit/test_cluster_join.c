@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "raftstore/base/clock.h"
-#include "raftstore/tls/ca.h"
+#include "tools/cli/setup/cert/ca.h"
 #include "tools/cli/setup/join/admission.h"
 
 static char base[64];

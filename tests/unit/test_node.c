@@ -4,8 +4,8 @@
 #include "raftstore/base/log.h"
 #include "raftstore/lock/lock.h"
 #include "raftstore/node/node.h"
-#include "raftstore/tls/ca.h"
 #include "raftstore/wire/frame.h"
+#include "tools/cli/setup/cert/ca.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -19,9 +19,9 @@
 #include "raftstore/auth/policy.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/text_file.h"
-#include "raftstore/tls/ca.h"
 #include "raftstore/tls/pem.h"
 #include "raftstore/tls/tls.h"
+#include "tools/cli/setup/cert/ca.h"
 
 static char base[64];
 

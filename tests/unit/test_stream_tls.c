@@ -18,8 +18,8 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/stream/bind.h"
-#include "raftstore/tls/ca.h"
 #include "raftstore/wire/frame.h"
+#include "tools/cli/setup/cert/ca.h"
 
 #define CLIENTS_MAX 64
 #define FRAME_MAX   4096u

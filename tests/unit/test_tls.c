@@ -14,8 +14,8 @@
 #include <gnutls/gnutls.h>
 
 #include "raftstore/base/random.h"
-#include "raftstore/tls/ca.h"
 #include "raftstore/tls/tls.h"
+#include "tools/cli/setup/cert/ca.h"
 
 static char base[64];
 

@@ -19,8 +19,8 @@
 #include <gnutls/x509.h>
 
 #include "raftstore/base/clock.h"
-#include "raftstore/tls/ca.h"
 #include "raftstore/tls/tls_impl.h"
+#include "tools/cli/setup/cert/ca.h"
 
 #define HOUR_S 3600
 

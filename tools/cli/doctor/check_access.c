@@ -8,7 +8,7 @@
 #include "tools/cli/setup/cert/identities.h"
 
 #include "raftstore/base/json_set.h"
-#include "raftstore/tls/ca.h"
+#include "tools/cli/setup/cert/ca.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -45,7 +45,8 @@ char *doctor_reissue_remedy(const char *dir)
     int64_t days = (crt.lifetime_s + CERTIFICATE_SKEW_S) / DAY_S;
     if (is_root)
         buf_printf(&out, " &&" ADVICE_RUN "(cd %s && cp ca.crt tls.crt tls.key %s/)", path, dir);
-    else if (days > 0 && days < CA_LIFETIME_S / DAY_S) /* Limited access must stay limited. */
+    else if (days > 0 &&
+             days < CERTIFICATE_LIFETIME_S / DAY_S) /* Limited access must stay limited. */
         buf_printf(&out, " --days %" PRId64, days);
     if (!is_root && strcmp(dir, record) != 0)
         buf_printf(&out, ADVICE_TEXT "then replace %s with a copy of %s", dir, record);

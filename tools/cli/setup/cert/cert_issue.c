@@ -3,7 +3,7 @@
 #include "tools/cli/setup/cert/identities.h"
 #include "tools/cli/setup/setup.h"
 
-#include "raftstore/tls/ca.h"
+#include "tools/cli/setup/cert/ca.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -16,8 +16,8 @@
 #include "tools/cli/setup/join/admission.h"
 
 #include "raftstore/base/json_set.h"
-#include "raftstore/tls/ca.h"
 #include "raftstore/tls/renewal.h"
+#include "tools/cli/setup/cert/ca.h"
 
 #include <errno.h>
 #include <stdio.h>

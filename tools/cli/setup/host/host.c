@@ -6,7 +6,7 @@
 #include "raftstore/base/config_file.h"
 #include "raftstore/base/durable_file.h"
 #include "raftstore/base/text_file.h"
-#include "raftstore/tls/ca.h"
+#include "tools/cli/setup/cert/ca.h"
 
 #include <errno.h>
 #include <grp.h>

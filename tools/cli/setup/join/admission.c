@@ -4,8 +4,8 @@
 #include "raftstore/base/log.h"
 #include "raftstore/base/text_file.h"
 #include "raftstore/base/utf8.h"
-#include "raftstore/tls/ca.h"
 #include "raftstore/tls/certificate.h"
+#include "tools/cli/setup/cert/ca.h"
 
 #include <errno.h>
 #include <glob.h>
@@ -126,7 +126,7 @@ bool admission_is_barred(const json_t *rows, const char *name, const char *key)
 const char *admission_check_lifetime(const char *dir, int64_t lifetime_s)
 {
     int64_t usual_s = ca_lifetime_s(dir);
-    if (lifetime_s + 2 * CERTIFICATE_SKEW_S >= (usual_s > 0 ? usual_s : CA_LIFETIME_S))
+    if (lifetime_s + 2 * CERTIFICATE_SKEW_S >= (usual_s > 0 ? usual_s : CERTIFICATE_LIFETIME_S))
         return NULL;
     return "the certificate was issued with a shorter lifetime than usual (--days), so it is not "
            "renewed: issue a new one with 'holdfast cert'";

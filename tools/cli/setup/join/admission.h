@@ -27,7 +27,7 @@
 #define ADMISSION_NO_ROUTE  "the inviting host cannot connect to"
 
 struct admission {
-    /* CA directory (raftstore/tls/ca.h), which also holds the invitations. */
+    /* CA directory (tools/cli/setup/cert/ca.h), which also holds the invitations. */
     const char *dir;
     int64_t now_s;
     /* Callback that returns the cluster's members as [{"id", "raft", "client"}], owned by the

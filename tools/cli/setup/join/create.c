@@ -5,7 +5,7 @@
 #include "tools/cli/setup/join/join.h"
 #include "tools/cli/setup/setup.h"
 
-#include "raftstore/tls/ca.h"
+#include "tools/cli/setup/cert/ca.h"
 
 #include <dirent.h>
 #include <errno.h>

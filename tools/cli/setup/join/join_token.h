@@ -9,8 +9,8 @@
 #define HOLDFAST_TOOLS_CLI_SETUP_JOIN_TOKEN_H
 
 #include "raftstore/base/address.h"
-#include "raftstore/tls/exchange.h"
 #include "raftstore/tls/identity.h"
+#include "tools/cli/setup/join/exchange.h"
 
 #define JOIN_SECRET_BYTES 16u
 #define JOIN_TOKEN_BYTES  400u /* Buffer size for a token, including its address and NUL. */

@@ -1,4 +1,4 @@
-#include "raftstore/tls/ca.h"
+#include "tools/cli/setup/cert/ca.h"
 
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
@@ -345,7 +345,7 @@ static int issue(struct work *w,
 {
     int64_t lifetime_s = days == CA_DAYS_DEFAULT ? ca_lifetime_s(dir) : days * DAY_S;
     if (days == CA_DAYS_DEFAULT && lifetime_s == 0)
-        lifetime_s = CA_LIFETIME_S;
+        lifetime_s = CERTIFICATE_LIFETIME_S;
     int rv = load_ca(w, dir);
     if (rv == 0)
         rv = make_key(w, &w->key);

@@ -7,8 +7,8 @@
  *
  * Each side ends its message with close_notify, so truncation is detected. All calls block, up to a
  * deadline. A separate ALPN name distinguishes these sessions from cluster traffic. */
-#ifndef HOLDFAST_TLS_EXCHANGE_H
-#define HOLDFAST_TLS_EXCHANGE_H
+#ifndef HOLDFAST_TOOLS_CLI_SETUP_JOIN_EXCHANGE_H
+#define HOLDFAST_TOOLS_CLI_SETUP_JOIN_EXCHANGE_H
 
 #include "raftstore/base/buf.h"
 

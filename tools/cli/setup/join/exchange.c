@@ -1,4 +1,4 @@
-#include "raftstore/tls/exchange.h"
+#include "tools/cli/setup/join/exchange.h"
 
 #include "raftstore/base/clock.h"
 #include "raftstore/tls/pem.h"

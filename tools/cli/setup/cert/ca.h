@@ -3,22 +3,20 @@
  * The CA consists of DIR/ca.crt and DIR/ca.key. Each issued certificate
  * gets its own directory, with its key and a copy of ca.crt, for use with --tls. Keys are EC P-256
  * and readable only by their owner. Existing keys are never overwritten. */
-#ifndef HOLDFAST_TLS_CA_H
-#define HOLDFAST_TLS_CA_H
+#ifndef HOLDFAST_TOOLS_CLI_SETUP_CERT_CA_H
+#define HOLDFAST_TOOLS_CLI_SETUP_CERT_CA_H
 
 #include "raftstore/base/buf.h"
+#include "raftstore/tls/certificate.h"
 #include "raftstore/tls/identity.h"
 
 /* Optional file in DIR with a lifetime in seconds, which overrides the `days` of ca_sign(). */
 #define CA_LIFETIME_FILE "lifetime"
 
-/* The default lifetime: the longest validity that common TLS clients accept. */
-#define CA_LIFETIME_S (INT64_C(825) * 86400)
-
 /* For the `days` of ca_create(): the lifetime of the CA's own certificate. */
 #define CA_ROOT_DAYS 3650
 
-/* For the `days` of ca_issue(): the value in CA_LIFETIME_FILE, or else CA_LIFETIME_S. */
+/* For the `days` of ca_issue(): the value in CA_LIFETIME_FILE, or else CERTIFICATE_LIFETIME_S. */
 #define CA_DAYS_DEFAULT (~0u)
 
 /* Return the value in CA_LIFETIME_FILE, or 0 if it is missing or invalid. */
