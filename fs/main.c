@@ -12,9 +12,9 @@
 #include "raftstore/base/log.h"
 #include "raftstore/base/memory.h"
 #include "raftstore/base/notify.h"
-#include "raftstore/base/option_check.h"
 #include "raftstore/base/stdio_fds.h"
 #include "raftstore/base/version.h"
+#include "raftstore/options/option_check.h"
 
 #include <errno.h>
 #include <fcntl.h>

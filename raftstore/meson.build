@@ -1,5 +1,6 @@
 # In the order of the layers: each folder is a library (or several) of those above it.
 subdir('base')
+subdir('options')
 subdir('net')
 subdir('telemetry')
 subdir('auth')

@@ -1,7 +1,7 @@
 /* Applies the lines of a mount's configuration file to its options. */
 #include "fs/config/options_internal.h"
 
-#include "raftstore/base/config_file.h"
+#include "raftstore/options/config_file.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -1,9 +1,9 @@
 /* Defines and parses the mount options, which are the same for -o and for configuration files. */
 #include "fs/config/options_internal.h"
 
-#include "raftstore/base/option_table.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/client/client.h"
+#include "raftstore/options/option_table.h"
 
 #include <errno.h>
 #include <signal.h>

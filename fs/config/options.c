@@ -1,7 +1,7 @@
 #include "fs/config/options_internal.h"
 
-#include "raftstore/base/option_table.h"
 #include "raftstore/base/protocol.h"
+#include "raftstore/options/option_table.h"
 #include "raftstore/telemetry/otel_variables.h"
 #include "raftstore/telemetry/otlp.h"
 

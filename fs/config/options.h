@@ -6,9 +6,9 @@
 #include "raftstore/auth/rate.h"
 #include "raftstore/base/address.h"
 #include "raftstore/base/buf.h"
-#include "raftstore/base/config_file.h"
 #include "raftstore/base/log.h"
-#include "raftstore/base/option_table.h"
+#include "raftstore/options/config_file.h"
+#include "raftstore/options/option_table.h"
 
 #include <stdbool.h>
 #include <stdint.h>

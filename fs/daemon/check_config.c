@@ -2,9 +2,9 @@
 
 #include "fs/daemon/daemon.h"
 #include "fs/sys/host.h"
-#include "raftstore/base/option_check.h"
-#include "raftstore/base/option_table.h"
-#include "raftstore/base/option_value.h"
+#include "raftstore/options/option_check.h"
+#include "raftstore/options/option_table.h"
+#include "raftstore/options/option_value.h"
 #include "raftstore/telemetry/otlp.h"
 #include "raftstore/tls/tls_check.h"
 

@@ -5,7 +5,7 @@
 #ifndef HOLDFAST_FS_SUPERVISOR_LIVE_UPGRADE_H
 #define HOLDFAST_FS_SUPERVISOR_LIVE_UPGRADE_H
 
-#include "raftstore/base/config_file.h"
+#include "raftstore/options/config_file.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -18,9 +18,9 @@ auth_lib = static_library(
     'siphash.c',
     'unicode.c',
   ),
-  dependencies: [base_dep, crypt_dep, gnutls_dep, jansson_dep, unistring_dep],
+  dependencies: [options_dep, crypt_dep, gnutls_dep, jansson_dep, unistring_dep],
 )
 auth_dep = declare_dependency(
   link_with: auth_lib,
-  dependencies: [base_dep, crypt_dep, gnutls_dep, jansson_dep, unistring_dep, cc.find_library('m')],
+  dependencies: [options_dep, crypt_dep, gnutls_dep, jansson_dep, unistring_dep, cc.find_library('m')],
 )

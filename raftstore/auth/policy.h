@@ -68,7 +68,7 @@ int policy_load(const char *path, struct policy **ret_policy, char **ret_message
  * points are /locks and those of this host's Holdfast mounts. Reads the mount table. */
 size_t policy_mount_point_size(const char *path);
 
-/* Validate a policy file for --check (raftstore/base/option_check.h).
+/* Validate a policy file for --check (raftstore/options/option_check.h).
  * @name: the option that names the file. */
 void policy_check(const char *name, const char *path);
 

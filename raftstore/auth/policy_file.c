@@ -2,8 +2,8 @@
 #include "raftstore/auth/policy_internal.h"
 
 #include "raftstore/base/log.h"
-#include "raftstore/base/option_check.h"
 #include "raftstore/base/text_file.h"
+#include "raftstore/options/option_check.h"
 
 #include <errno.h>
 #include <stdlib.h>

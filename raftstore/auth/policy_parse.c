@@ -6,8 +6,8 @@
 #include "raftstore/auth/json_explain.h"
 #include "raftstore/auth/json_place.h"
 #include "raftstore/base/log.h"
-#include "raftstore/base/suggest.h"
 #include "raftstore/base/text_file.h"
+#include "raftstore/options/suggest.h"
 
 #include <errno.h>
 #include <stdlib.h>

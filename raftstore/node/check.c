@@ -1,8 +1,8 @@
 #include "raftstore/node/check.h"
 
-#include "raftstore/base/option_check.h"
-#include "raftstore/base/option_reader.h"
 #include "raftstore/node/node_internal.h"
+#include "raftstore/options/option_check.h"
+#include "raftstore/options/option_reader.h"
 #include "raftstore/telemetry/otlp.h"
 #include "raftstore/tls/tls_check.h"
 

@@ -2,7 +2,6 @@
 #include "raftstore/base/log.h"
 #include "raftstore/base/memory.h"
 #include "raftstore/base/notify.h"
-#include "raftstore/base/option_check.h"
 #include "raftstore/base/sanitized.h"
 #include "raftstore/base/stdio_fds.h"
 #include "raftstore/base/version.h"
@@ -10,6 +9,7 @@
 #include "raftstore/node/node.h"
 #include "raftstore/node/node_restore.h"
 #include "raftstore/node/options.h"
+#include "raftstore/options/option_check.h"
 #include "raftstore/telemetry/otlp.h"
 #include "raftstore/tls/pem.h"
 

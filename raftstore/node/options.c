@@ -1,12 +1,12 @@
 #include "raftstore/node/options.h"
 
 #include "raftstore/base/duration.h"
-#include "raftstore/base/option_reader.h"
-#include "raftstore/base/option_table.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/base/version.h"
 #include "raftstore/lock/lock.h"
 #include "raftstore/node/node_restore.h"
+#include "raftstore/options/option_reader.h"
+#include "raftstore/options/option_table.h"
 #include "raftstore/telemetry/otel_variables.h"
 #include "raftstore/telemetry/otlp.h"
 

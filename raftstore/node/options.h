@@ -2,8 +2,8 @@
 #ifndef HOLDFAST_NODE_OPTIONS_H
 #define HOLDFAST_NODE_OPTIONS_H
 
-#include "raftstore/base/option_table.h"
 #include "raftstore/node/node_restore.h"
+#include "raftstore/options/option_table.h"
 
 /* Exit codes of holdfastd. */
 enum options_exit {

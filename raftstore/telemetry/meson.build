@@ -2,22 +2,22 @@
 telemetry_lib = static_library(
   'telemetry',
   files('endpoint.c', 'http_loop.c', 'process.c'),
-  dependencies: [base_dep, microhttpd_dep, uv_dep],
+  dependencies: [options_dep, microhttpd_dep, uv_dep],
 )
 telemetry_dep = declare_dependency(
   link_with: telemetry_lib,
-  dependencies: [base_dep, microhttpd_dep, uv_dep],
+  dependencies: [options_dep, microhttpd_dep, uv_dep],
 )
 
 # Audit log and span recording, usable from any library.
 telemetry_audit_lib = static_library(
   'telemetry-audit',
   files('audit.c', 'observe.c', 'otel_variables.c', 'span.c'),
-  dependencies: [base_dep, threads_dep],
+  dependencies: [options_dep, threads_dep],
 )
 telemetry_audit_dep = declare_dependency(
   link_with: telemetry_audit_lib,
-  dependencies: [base_dep, threads_dep],
+  dependencies: [options_dep, threads_dep],
 )
 
 # The span exporter, linked only into programs.

@@ -1,5 +1,5 @@
-/* Validate the span exporter's configuration for a program's --check (base/option_check.h). */
-#include "raftstore/base/option_check.h"
+/* Validate the span exporter's configuration for a program's --check (options/option_check.h). */
+#include "raftstore/options/option_check.h"
 #include "raftstore/telemetry/otlp.h"
 #include "raftstore/telemetry/otlp_headers.h"
 #include "raftstore/telemetry/otlp_settings.h"

@@ -12,6 +12,6 @@ tls_lib = static_library(
     'session.c',
     'tls_check.c',
   ),
-  dependencies: [base_dep, gnutls_dep, uv_dep],
+  dependencies: [options_dep, gnutls_dep, uv_dep],
 )
-tls_dep = declare_dependency(link_with: tls_lib, dependencies: [base_dep, gnutls_dep, uv_dep])
+tls_dep = declare_dependency(link_with: tls_lib, dependencies: [options_dep, gnutls_dep, uv_dep])

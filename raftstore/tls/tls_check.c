@@ -1,8 +1,8 @@
 #include "raftstore/tls/tls_check.h"
 
 #include "raftstore/base/clock.h"
-#include "raftstore/base/option_check.h"
-#include "raftstore/base/option_table.h"
+#include "raftstore/options/option_check.h"
+#include "raftstore/options/option_table.h"
 #include "raftstore/tls/pem.h"
 #include "raftstore/tls/tls_impl.h"
 

@@ -1,4 +1,4 @@
-/* Validates certificate files for the --check option (raftstore/base/option_check.h), reporting
+/* Validates certificate files for the --check option (raftstore/options/option_check.h), reporting
  * every problem per file. Each `name` argument is the name of the option being checked. */
 #ifndef HOLDFAST_TLS_TLS_CHECK_H
 #define HOLDFAST_TLS_TLS_CHECK_H

@@ -39,7 +39,7 @@ unit_tests = {
   'cluster_join': {'deps': [ca_dep, jansson_dep], 'objects': holdfast.extract_objects(cli_joining_files)},
   'codes': {'deps': [lock_dep, wire_dep]},
   'command_fields': {'deps': [fs_dep]},
-  'config_file': {'deps': [base_dep]},
+  'config_file': {'deps': [options_dep]},
   'fs_handle': {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
     'objects': mount_holdfast.extract_objects(

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "raftstore/base/config_file.h"
-#include "raftstore/base/option_reader.h"
+#include "raftstore/options/config_file.h"
+#include "raftstore/options/option_reader.h"
 #include "tests/unit/support.h"
 
 #include <errno.h>

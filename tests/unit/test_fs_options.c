@@ -14,7 +14,7 @@
 #include "fs/config/mount_helper.h"
 #include "fs/config/options_internal.h"
 #include "fs/core/path.h"
-#include "raftstore/base/mount_commas.h"
+#include "raftstore/options/mount_commas.h"
 
 /* Split a command line at spaces.  Return: the number of arguments. */
 static int split(char *line, char *words[32])
@@ -312,7 +312,7 @@ static void test_every_option_can_follow_a_path_in_a_file(void **state)
     for (char *rest = (char *)names.data + 1, *name; (name = strsep(&rest, " ")) != NULL;) {
         char *option = xasprintf("%s%s", name, options_wants_value(name) == 1 ? "=1" : "");
         if (!mount_comma_ends_value(bytes_str("tls"), option))
-            fail_msg("add '%s' to raftstore/base/mount_commas.c", name);
+            fail_msg("add '%s' to raftstore/options/mount_commas.c", name);
         free(option);
     }
     buf_deinit(&names);

@@ -4,9 +4,9 @@
 #include "tools/cli/core/subprocess.h"
 #include "tools/cli/doctor/doctor.h"
 
-#include "raftstore/base/config_file.h"
-#include "raftstore/base/option_reader.h"
 #include "raftstore/base/text_file.h"
+#include "raftstore/options/config_file.h"
+#include "raftstore/options/option_reader.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 #include "tools/cli/doctor/doctor.h"
 
-#include "raftstore/base/config_file.h"
+#include "raftstore/options/config_file.h"
 #include "tools/cli/core/paths.h"
 
 #include <errno.h>

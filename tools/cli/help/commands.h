@@ -13,7 +13,7 @@
 
 #include "tools/cli/core/cli.h"
 
-#include "raftstore/base/option_table.h"
+#include "raftstore/options/option_table.h"
 
 /* Indexes of the common options, in both command_options and command_all_options(). */
 enum common_option {

@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_TOOLS_CLI_HELP_OPTION_TABLES_H
 #define HOLDFAST_TOOLS_CLI_HELP_OPTION_TABLES_H
 
-#include "raftstore/base/option_table.h"
+#include "raftstore/options/option_table.h"
 
 extern const struct option_row no_options[];
 extern const struct option_row acquire_options[];

@@ -1,7 +1,7 @@
 /* "Did you mean" suggestions for mistyped commands, verbs and options. */
 #include "tools/cli/help/commands.h"
 
-#include "raftstore/base/suggest.h"
+#include "raftstore/options/suggest.h"
 
 #include <stdio.h>
 #include <stdlib.h>

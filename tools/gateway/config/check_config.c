@@ -2,10 +2,10 @@
 
 #include "raftstore/auth/passwords.h"
 #include "raftstore/auth/policy.h"
-#include "raftstore/base/option_check.h"
-#include "raftstore/base/option_reader.h"
 #include "raftstore/base/url.h"
 #include "raftstore/base/utf8.h"
+#include "raftstore/options/option_check.h"
+#include "raftstore/options/option_reader.h"
 #include "raftstore/telemetry/otlp.h"
 #include "raftstore/tls/tls_check.h"
 #include "tools/gateway/token/jwks_read.h"

@@ -2,9 +2,9 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/duration.h"
-#include "raftstore/base/option_reader.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/base/version.h"
+#include "raftstore/options/option_reader.h"
 #include "raftstore/telemetry/otel_variables.h"
 #include "raftstore/telemetry/otlp.h"
 #include "tools/gateway/token/jwt.h"

@@ -4,7 +4,7 @@
 
 #include "raftstore/auth/rate.h"
 #include "raftstore/base/address.h"
-#include "raftstore/base/option_table.h"
+#include "raftstore/options/option_table.h"
 #include "tools/gateway/config/fleetlock_slots.h"
 #include "tools/gateway/config/origin.h"
 

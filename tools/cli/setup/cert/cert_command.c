@@ -4,7 +4,7 @@
 #include "tools/cli/setup/cert/revocations.h"
 #include "tools/cli/setup/setup.h"
 
-#include "raftstore/base/suggest.h"
+#include "raftstore/options/suggest.h"
 
 #include <stdlib.h>
 #include <unistd.h>

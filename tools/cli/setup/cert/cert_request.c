@@ -4,9 +4,9 @@
 #include "tools/cli/setup/cert/cert_origin.h"
 
 #include "raftstore/base/address.h"
-#include "raftstore/base/config_file.h"
 #include "raftstore/base/json_set.h"
 #include "raftstore/base/version.h"
+#include "raftstore/options/config_file.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -5,7 +5,7 @@
 
 #include "tools/cli/setup/host/host.h"
 
-#include "raftstore/base/config_file.h"
+#include "raftstore/options/config_file.h"
 
 #define HOST_GATEWAY_LISTEN    "127.0.0.1:8080"
 #define HOST_GATEWAY_PASSWORDS "/etc/holdfast/passwords"

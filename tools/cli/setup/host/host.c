@@ -3,9 +3,9 @@
 #include "tools/cli/core/subprocess.h"
 #include "tools/cli/setup/host/advice.h"
 
-#include "raftstore/base/config_file.h"
 #include "raftstore/base/durable_file.h"
 #include "raftstore/base/text_file.h"
+#include "raftstore/options/config_file.h"
 #include "tools/cli/setup/cert/ca.h"
 
 #include <errno.h>

@@ -6,9 +6,9 @@
 #include "tools/cli/status/query_nodes.h"
 
 #include "raftstore/base/address.h"
-#include "raftstore/base/config_file.h"
 #include "raftstore/base/durable_file.h"
 #include "raftstore/base/text_file.h"
+#include "raftstore/options/config_file.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -4,8 +4,8 @@
  * program here and a program on another host could both hold the same lock. */
 #include "tools/cli/setup/host/host.h"
 
-#include "raftstore/base/config_file.h"
 #include "raftstore/base/durable_file.h"
+#include "raftstore/options/config_file.h"
 
 #include <dirent.h>
 #include <errno.h>

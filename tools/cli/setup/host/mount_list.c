@@ -1,6 +1,6 @@
 #include "tools/cli/setup/host/mount_list.h"
 
-#include "raftstore/base/config_file.h"
+#include "raftstore/options/config_file.h"
 
 #include <dirent.h>
 #include <mntent.h>

@@ -5,7 +5,7 @@
 #include "tools/cli/setup/host/advice.h"
 #include "tools/cli/setup/join/join.h"
 
-#include "raftstore/base/config_file.h"
+#include "raftstore/options/config_file.h"
 
 #include <stdlib.h>
 #include <unistd.h>

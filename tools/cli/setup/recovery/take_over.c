@@ -13,8 +13,8 @@
 #include "tools/cli/setup/setup.h"
 #include "tools/cli/status/query_nodes.h"
 
-#include "raftstore/base/config_file.h"
 #include "raftstore/base/json_set.h"
+#include "raftstore/options/config_file.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
-#include "raftstore/base/option_value.h"
+#include "raftstore/options/option_value.h"
 
-#include "raftstore/base/option_check.h"
 #include "raftstore/base/url.h"
 #include "raftstore/base/utf8.h"
+#include "raftstore/options/option_check.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -6,11 +6,11 @@
  *
  * With --check (option_check.h), iteration continues after errors. The reader's state is global,
  * like that of getopt_long(), and option_refuse() reports the line being read. */
-#ifndef HOLDFAST_BASE_OPTION_READER_H
-#define HOLDFAST_BASE_OPTION_READER_H
+#ifndef HOLDFAST_OPTIONS_OPTION_READER_H
+#define HOLDFAST_OPTIONS_OPTION_READER_H
 
-#include "raftstore/base/option_table.h"
-#include "raftstore/base/option_value.h"
+#include "raftstore/options/option_table.h"
+#include "raftstore/options/option_value.h"
 
 /* The rows of the tracing options.
  * @text: the type of the URL and the file names, OPTION_TEXT or OPTION_NONEMPTY.

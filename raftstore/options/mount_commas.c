@@ -1,6 +1,6 @@
-#include "raftstore/base/mount_commas.h"
+#include "raftstore/options/mount_commas.h"
 
-#include "raftstore/base/suggest.h"
+#include "raftstore/options/suggest.h"
 
 #include <stdlib.h>
 #include <string.h>

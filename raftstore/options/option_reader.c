@@ -1,10 +1,10 @@
-#include "raftstore/base/option_reader.h"
+#include "raftstore/options/option_reader.h"
 
 #include "raftstore/base/buf.h"
-#include "raftstore/base/config_file.h"
 #include "raftstore/base/log.h"
-#include "raftstore/base/option_check.h"
-#include "raftstore/base/suggest.h"
+#include "raftstore/options/config_file.h"
+#include "raftstore/options/option_check.h"
+#include "raftstore/options/suggest.h"
 
 #include <limits.h>
 #include <stdio.h>

@@ -2,8 +2,8 @@
  *
  * Most do, as in -o. However, `source` is a list, and paths, URLs and names may contain commas
  * without quotes. Such a value ends only at a comma that a mount option follows. */
-#ifndef HOLDFAST_BASE_MOUNT_COMMAS_H
-#define HOLDFAST_BASE_MOUNT_COMMAS_H
+#ifndef HOLDFAST_OPTIONS_MOUNT_COMMAS_H
+#define HOLDFAST_OPTIONS_MOUNT_COMMAS_H
 
 #include "raftstore/base/buf.h"
 

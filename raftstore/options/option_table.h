@@ -10,8 +10,8 @@
  *     };
  *
  * The man page is the full reference; tests/unit/test_man_options.py compares it with --help. */
-#ifndef HOLDFAST_BASE_OPTION_TABLE_H
-#define HOLDFAST_BASE_OPTION_TABLE_H
+#ifndef HOLDFAST_OPTIONS_OPTION_TABLE_H
+#define HOLDFAST_OPTIONS_OPTION_TABLE_H
 
 #include <getopt.h>
 #include <stdbool.h>

@@ -1,4 +1,4 @@
-#include "raftstore/base/suggest.h"
+#include "raftstore/options/suggest.h"
 
 #include "raftstore/base/buf.h"
 

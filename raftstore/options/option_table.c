@@ -1,10 +1,10 @@
-#include "raftstore/base/option_table.h"
+#include "raftstore/options/option_table.h"
 
 #include "raftstore/base/buf.h"
 #include "raftstore/base/duration.h"
-#include "raftstore/base/option_check.h"
 #include "raftstore/base/trace.h"
 #include "raftstore/base/url.h"
+#include "raftstore/options/option_check.h"
 
 #include <assert.h>
 #include <errno.h>

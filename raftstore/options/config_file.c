@@ -1,8 +1,8 @@
-#include "raftstore/base/config_file.h"
+#include "raftstore/options/config_file.h"
 
-#include "raftstore/base/mount_commas.h"
-#include "raftstore/base/suggest.h"
 #include "raftstore/base/text_file.h"
+#include "raftstore/options/mount_commas.h"
+#include "raftstore/options/suggest.h"
 
 #include <errno.h>
 #include <stdlib.h>

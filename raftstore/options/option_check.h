@@ -7,8 +7,8 @@
  *
  * Pass option names as typed ("--tls"). For an option from a file, messages give its line
  * (option_set_place()). */
-#ifndef HOLDFAST_BASE_OPTION_CHECK_H
-#define HOLDFAST_BASE_OPTION_CHECK_H
+#ifndef HOLDFAST_OPTIONS_OPTION_CHECK_H
+#define HOLDFAST_OPTIONS_OPTION_CHECK_H
 
 #include "raftstore/base/address.h"
 

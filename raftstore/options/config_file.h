@@ -13,8 +13,8 @@
  * In a mount's file, commas also separate options (mount_commas.h). Each is a config_line.
  *
  * The calling program validates the names and values. */
-#ifndef HOLDFAST_BASE_CONFIG_FILE_H
-#define HOLDFAST_BASE_CONFIG_FILE_H
+#ifndef HOLDFAST_OPTIONS_CONFIG_FILE_H
+#define HOLDFAST_OPTIONS_CONFIG_FILE_H
 
 #include "raftstore/base/buf.h"
 

@@ -1,10 +1,10 @@
 /* Shows option values for --check, and detects values that are valid but probably not what the user
  * meant, such as text pasted with typographic quotes. */
-#ifndef HOLDFAST_BASE_OPTION_VALUE_H
-#define HOLDFAST_BASE_OPTION_VALUE_H
+#ifndef HOLDFAST_OPTIONS_OPTION_VALUE_H
+#define HOLDFAST_OPTIONS_OPTION_VALUE_H
 
 #include "raftstore/base/buf.h"
-#include "raftstore/base/option_table.h"
+#include "raftstore/options/option_table.h"
 
 #define OPTION_SETTINGS_HEADING "Settings:"
 

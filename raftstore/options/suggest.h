@@ -1,6 +1,6 @@
 /* Finds "did you mean" suggestions for mistyped words. Pure. */
-#ifndef HOLDFAST_BASE_SUGGEST_H
-#define HOLDFAST_BASE_SUGGEST_H
+#ifndef HOLDFAST_OPTIONS_SUGGEST_H
+#define HOLDFAST_OPTIONS_SUGGEST_H
 
 #include <stdbool.h>
 

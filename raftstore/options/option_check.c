@@ -1,7 +1,7 @@
-#include "raftstore/base/option_check.h"
+#include "raftstore/options/option_check.h"
 
 #include "raftstore/base/buf.h"
-#include "raftstore/base/option_table.h"
+#include "raftstore/options/option_table.h"
 
 #include <errno.h>
 #include <ifaddrs.h>

@@ -1,0 +1,14 @@
+options_lib = static_library(
+  'options',
+  files(
+    'config_file.c',
+    'mount_commas.c',
+    'option_check.c',
+    'option_reader.c',
+    'option_table.c',
+    'option_value.c',
+    'suggest.c',
+  ),
+  dependencies: base_dep,
+)
+options_dep = declare_dependency(link_with: options_lib, dependencies: base_dep)
