@@ -18,7 +18,7 @@
  * mount's root and working directories.  A value of 0 reduces acquire throughput by a third, and
  * larger values gain nothing measurable. */
 #define OPTIONS_DIRCACHE_MS     10u
-#define OPTIONS_DIRCACHE_ADAPTS UINT64_MAX /* The option is not given (fs/core/dircache.h). */
+#define OPTIONS_DIRCACHE_ADAPTS UINT64_MAX /* The option is not given (fs/inode/dircache.h). */
 
 /* Whether to make the directory underneath the mount immutable (fs/sys/mount_point.h). */
 enum guard_mode {

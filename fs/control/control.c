@@ -1,7 +1,7 @@
 #include "fs/control/control_internal.h"
 
-#include "fs/core/fuse_request.h"
-#include "fs/core/reply.h"
+#include "fs/fuse/fuse_request.h"
+#include "fs/fuse/reply.h"
 #include "fs/loss/lost_walk.h"
 #include "fs/ops/ops.h"
 #include "fs/ops/root_getattr.h"

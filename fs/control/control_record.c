@@ -5,7 +5,7 @@
  */
 #include "fs/control/control_internal.h"
 
-#include "fs/core/reply.h"
+#include "fs/fuse/reply.h"
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"

@@ -7,8 +7,8 @@
  * grows. poll(2) wakes immediately. */
 #include "fs/control/control_internal.h"
 
-#include "fs/core/reply.h"
 #include "fs/flock/lock_owner.h"
+#include "fs/fuse/reply.h"
 #include "raftstore/base/fields.h"
 #include "raftstore/wire/event_line.h"
 

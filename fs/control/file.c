@@ -1,9 +1,9 @@
 /* Opens and reads the files of the control directory `.holdfast/`. */
 #include "fs/control/control_internal.h"
 
-#include "fs/core/fuse_request.h"
-#include "fs/core/reply.h"
-#include "fs/core/request_id.h"
+#include "fs/fuse/fuse_request.h"
+#include "fs/fuse/reply.h"
+#include "fs/fuse/request_id.h"
 
 #include <assert.h>
 #include <stdlib.h>

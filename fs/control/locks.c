@@ -9,11 +9,11 @@
  * the cluster. */
 #include "fs/control/control_internal.h"
 
-#include "fs/core/cluster_rpc.h"
-#include "fs/core/errno_table.h"
-#include "fs/core/fuse_request.h"
-#include "fs/core/path.h"
-#include "fs/core/reply.h"
+#include "fs/cluster/cluster_rpc.h"
+#include "fs/cluster/errno_table.h"
+#include "fs/fuse/fuse_request.h"
+#include "fs/fuse/reply.h"
+#include "fs/inode/path.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"

@@ -1,6 +1,6 @@
 #include "fs/file/dir_handle.h"
 
-#include "fs/core/reply.h"
+#include "fs/fuse/reply.h"
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"

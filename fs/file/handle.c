@@ -1,6 +1,6 @@
 #include "fs/file/handle.h"
 
-#include "fs/core/reply.h"
+#include "fs/fuse/reply.h"
 
 #include <assert.h>
 #include <errno.h>

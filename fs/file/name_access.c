@@ -1,10 +1,10 @@
 #include "fs/file/name_access.h"
 
+#include "fs/cluster/target.h"
 #include "fs/compat/core/features.h"
-#include "fs/core/fuse_request.h"
-#include "fs/core/target.h"
-#include "fs/core/user_access.h"
 #include "fs/file/permission.h"
+#include "fs/file/user_access.h"
+#include "fs/fuse/fuse_request.h"
 #include "fs/sys/open_files.h"
 #include "raftstore/wire/pack.h"
 

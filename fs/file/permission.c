@@ -1,7 +1,7 @@
 #include "fs/file/permission.h"
 
-#include "fs/core/fuse_request.h"
-#include "fs/core/user_access.h"
+#include "fs/file/user_access.h"
+#include "fs/fuse/fuse_request.h"
 
 #include <stdlib.h>
 

@@ -5,7 +5,7 @@
 #ifndef HOLDFAST_FS_FILE_REFERENT_H
 #define HOLDFAST_FS_FILE_REFERENT_H
 
-#include "fs/core/inode.h"
+#include "fs/inode/inode.h"
 
 enum referent_kind {
     REFERENT_NAME = 1,    /* Whatever has the name.  The cluster stores nothing for the open. */

@@ -1,9 +1,9 @@
 #include "fs/file/tree_lock.h"
 
 #include "fs/compat/core/features.h"
-#include "fs/core/path.h"
-#include "fs/core/user_access.h"
 #include "fs/file/permission.h"
+#include "fs/file/user_access.h"
+#include "fs/inode/path.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/lock_name.h"
 

@@ -1,13 +1,13 @@
 /* The state machine of a flock or fcntl request: sends its commands to the cluster and handles the
  * responses. The states are described in request.h. */
 
+#include "fs/cluster/cluster_rpc.h"
+#include "fs/cluster/errno_table.h"
+#include "fs/cluster/quota_log.h"
+#include "fs/cluster/target.h"
 #include "fs/compat/core/features.h"
 #include "fs/compat/flock/lease_check.h"
 #include "fs/compat/flock/path_check.h"
-#include "fs/core/cluster_rpc.h"
-#include "fs/core/errno_table.h"
-#include "fs/core/quota_log.h"
-#include "fs/core/target.h"
 #include "fs/file/name_access.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/lease_lock.h"
@@ -18,8 +18,8 @@
 #include "raftstore/client/session_retry.h"
 #include "raftstore/wire/pack.h"
 
-#include "fs/core/reply.h"
 #include "fs/flock/handle_locks.h"
+#include "fs/fuse/reply.h"
 
 #include <errno.h>
 #include <string.h>

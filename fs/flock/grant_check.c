@@ -9,8 +9,8 @@
  * - Otherwise a query decides.  If that finds the grant, a second request confirms it. */
 #include "fs/flock/request_internal.h"
 
+#include "fs/cluster/cluster_rpc.h"
 #include "fs/compat/core/features.h"
-#include "fs/core/cluster_rpc.h"
 #include "fs/flock/handle_locks.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"

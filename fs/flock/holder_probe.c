@@ -2,7 +2,7 @@
  * (raftstore/listener/holder_probe.h). */
 #include "fs/flock/request_internal.h"
 
-#include "fs/core/cluster_rpc.h"
+#include "fs/cluster/cluster_rpc.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 

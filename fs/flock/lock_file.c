@@ -1,9 +1,9 @@
 #include "fs/flock/lock_file.h"
 
 #include "fs/compat/core/features.h"
-#include "fs/core/path.h"
 #include "fs/file/handle.h"
 #include "fs/flock/request_internal.h"
+#include "fs/inode/path.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/base/protocol.h"
 

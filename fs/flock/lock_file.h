@@ -2,8 +2,8 @@
 #ifndef HOLDFAST_FS_FLOCK_LOCK_FILE_H
 #define HOLDFAST_FS_FLOCK_LOCK_FILE_H
 
+#include "fs/cluster/target.h"
 #include "fs/core/fs.h"
-#include "fs/core/target.h"
 
 struct lock_request;
 TAILQ_HEAD(lock_request_list, lock_request);

@@ -1,12 +1,12 @@
 #include "fs/flock/lock_owner.h"
 
+#include "fs/cluster/target.h"
 #include "fs/compat/core/features.h"
 #include "fs/compat/flock/lease_adoption.h"
-#include "fs/core/reply.h"
-#include "fs/core/target.h"
 #include "fs/flock/lock_owner_ranges.h"
 #include "fs/flock/lock_owner_record.h"
 #include "fs/flock/owner_index.h"
+#include "fs/fuse/reply.h"
 #include "raftstore/base/buf.h"
 
 #include <assert.h>

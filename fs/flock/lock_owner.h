@@ -15,11 +15,11 @@
 #ifndef HOLDFAST_FS_FLOCK_LOCK_OWNER_H
 #define HOLDFAST_FS_FLOCK_LOCK_OWNER_H
 
-#include "fs/core/fuse_request.h"
-#include "fs/core/target.h"
+#include "fs/cluster/target.h"
 #include "fs/file/handle.h"
 #include "fs/flock/byte_ranges.h"
 #include "fs/flock/lock_file.h"
+#include "fs/fuse/fuse_request.h"
 
 enum lock_owner_kind { LOCK_OWNER_FLOCK, LOCK_OWNER_FCNTL };
 

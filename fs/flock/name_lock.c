@@ -1,8 +1,8 @@
 #include "fs/flock/name_lock.h"
 
 #include "fs/compat/core/features.h"
-#include "fs/core/reply.h"
 #include "fs/flock/handle_locks.h"
+#include "fs/fuse/reply.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 

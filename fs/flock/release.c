@@ -1,9 +1,9 @@
 /* Releases flock and fcntl locks asynchronously, in particular when a file is closed. */
 #include "fs/flock/request_internal.h"
 
-#include "fs/core/cluster_rpc.h"
-#include "fs/core/errno_table.h"
-#include "fs/core/target.h"
+#include "fs/cluster/cluster_rpc.h"
+#include "fs/cluster/errno_table.h"
+#include "fs/cluster/target.h"
 #include "fs/flock/name_lock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"

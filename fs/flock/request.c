@@ -22,9 +22,9 @@
 #include "fs/flock/request_internal.h"
 
 #include "fs/compat/core/features.h"
-#include "fs/core/reply.h"
 #include "fs/flock/handle_locks.h"
 #include "fs/flock/lease_lock.h"
+#include "fs/fuse/reply.h"
 #include "raftstore/wire/pack.h"
 
 #include <assert.h>

@@ -26,8 +26,8 @@
 #ifndef HOLDFAST_FS_FLOCK_REQUEST_H
 #define HOLDFAST_FS_FLOCK_REQUEST_H
 
-#include "fs/core/fuse_request.h"
 #include "fs/flock/lock_owner.h"
+#include "fs/fuse/fuse_request.h"
 #include "saved_locks.pb-c.h"
 
 #define FLOCK_RESTART_WAIT_MS 40u /* How long an interrupted wait keeps its queue position. */

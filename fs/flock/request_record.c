@@ -2,11 +2,11 @@
  * longer waits for them.
  *
  * After a daemon restart, every request that the kernel still waits for is replayed, and its
- * command is matched by content (fs/core/pending_commands.h). Only the other requests are saved, in
+ * command is matched by content (fs/cluster/pending_commands.h). Only the other requests are saved, in
  * their lock owner's record. */
 #include "fs/flock/request_internal.h"
 
-#include "fs/core/pending_commands.h"
+#include "fs/cluster/pending_commands.h"
 #include "raftstore/base/protocol.h"
 
 bool lock_request_was_sent(const struct lock_request *r, bool waits)

@@ -1,7 +1,7 @@
 /* Rolls back the grants that no caller receives, because it was interrupted or has failed. */
 #include "fs/flock/request_internal.h"
 
-#include "fs/core/cluster_rpc.h"
+#include "fs/cluster/cluster_rpc.h"
 #include "raftstore/base/protocol.h"
 
 static void on_undone(void *arg, const struct client_result *result)

@@ -7,7 +7,7 @@
 #ifndef HOLDFAST_FS_FLOCK_TREE_DEADLOCK_H
 #define HOLDFAST_FS_FLOCK_TREE_DEADLOCK_H
 
-#include "fs/core/fuse_request.h"
+#include "fs/fuse/fuse_request.h"
 
 /* Start a deadlock check for the waiting `request`, which wants the lock at `path`.  If the request
  * is blocked by its own caller's lock on an enclosing directory, `on_deadlock` is later called with

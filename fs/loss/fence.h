@@ -16,7 +16,7 @@
 #ifndef HOLDFAST_FS_LOSS_FENCE_H
 #define HOLDFAST_FS_LOSS_FENCE_H
 
-#include "fs/core/fuse_request.h"
+#include "fs/fuse/fuse_request.h"
 
 /* The caller frees the result with free(), after fence_close() and a turn of the loop. */
 struct fence_state *fence_state_new(struct fs *fs);

@@ -1,6 +1,6 @@
 #include "fs/loss/lock_lost.h"
 
-#include "fs/core/cluster_rpc.h"
+#include "fs/cluster/cluster_rpc.h"
 #include "fs/core/grace_period.h"
 #include "fs/flock/request.h"
 #include "fs/loss/fence.h"

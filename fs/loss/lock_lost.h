@@ -12,8 +12,8 @@
 #ifndef HOLDFAST_FS_LOSS_LOCK_LOST_H
 #define HOLDFAST_FS_LOSS_LOCK_LOST_H
 
-#include "fs/core/fuse_request.h"
-#include "fs/core/target.h"
+#include "fs/cluster/target.h"
+#include "fs/fuse/fuse_request.h"
 
 void lock_lost_session(struct fs *fs, enum client_session_event event);
 

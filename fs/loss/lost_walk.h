@@ -14,7 +14,7 @@
 #ifndef HOLDFAST_FS_LOSS_LOST_WALK_H
 #define HOLDFAST_FS_LOSS_LOST_WALK_H
 
-#include "fs/core/fuse_request.h"
+#include "fs/fuse/fuse_request.h"
 
 struct fuse_in_header;
 

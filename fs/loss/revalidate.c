@@ -1,9 +1,9 @@
 #include "fs/loss/revalidate.h"
 
+#include "fs/cluster/cluster_rpc.h"
+#include "fs/cluster/target.h"
 #include "fs/compat/core/features.h"
-#include "fs/core/cluster_rpc.h"
 #include "fs/core/fs.h"
-#include "fs/core/target.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/flock/request.h"

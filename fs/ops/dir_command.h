@@ -2,12 +2,12 @@
 #ifndef HOLDFAST_FS_OPS_DIR_COMMAND_H
 #define HOLDFAST_FS_OPS_DIR_COMMAND_H
 
-#include "fs/core/errno_table.h"
+#include "fs/cluster/errno_table.h"
+#include "fs/cluster/target.h"
 #include "fs/core/fs.h"
-#include "fs/core/target.h"
 
 /* The second step of a two-step request, saved so that a restarted daemon continues there
- * (fs/core/request_progress.h): query the resulting directory, retry the operation as one on a
+ * (fs/fuse/request_progress.h): query the resulting directory, retry the operation as one on a
  * lock, or retry it as one on an ordinary directory. */
 enum { DIR_STEP_SHOW = 1, DIR_STEP_LOCK, DIR_STEP_DIRECTORY };
 

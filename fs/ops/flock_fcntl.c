@@ -1,12 +1,12 @@
 /* FUSE handlers for flock(2) and fcntl(2) locks: FLOCK, SETLK and GETLK. */
 #include "fs/ops/ops.h"
 
-#include "fs/core/cluster_rpc.h"
-#include "fs/core/reply.h"
+#include "fs/cluster/cluster_rpc.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/handle_locks.h"
 #include "fs/flock/lease_lock.h"
 #include "fs/flock/request.h"
+#include "fs/fuse/reply.h"
 #include "fs/loss/fence.h"
 #include "fs/ops/flock_fcntl.h"
 #include "raftstore/base/log.h"

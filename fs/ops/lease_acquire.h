@@ -5,8 +5,8 @@
 #ifndef HOLDFAST_FS_OPS_LEASE_ACQUIRE_H
 #define HOLDFAST_FS_OPS_LEASE_ACQUIRE_H
 
-#include "fs/core/fuse_request.h"
-#include "fs/core/target.h"
+#include "fs/cluster/target.h"
+#include "fs/fuse/fuse_request.h"
 
 struct lease_acquire {
     struct fuse_request request;

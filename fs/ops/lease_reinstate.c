@@ -1,8 +1,8 @@
 #include "fs/ops/lease_reinstate.h"
 
+#include "fs/cluster/cluster_rpc.h"
+#include "fs/cluster/errno_table.h"
 #include "fs/compat/core/features.h"
-#include "fs/core/cluster_rpc.h"
-#include "fs/core/errno_table.h"
 #include "fs/flock/lease_lock.h"
 #include "fs/flock/request_internal.h"
 #include "fs/loss/lock_lost.h"

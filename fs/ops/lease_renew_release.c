@@ -1,9 +1,9 @@
 #include "fs/ops/lease_renew_release.h"
 
+#include "fs/cluster/cluster_rpc.h"
+#include "fs/cluster/errno_table.h"
+#include "fs/cluster/pending_commands.h"
 #include "fs/compat/core/features.h"
-#include "fs/core/cluster_rpc.h"
-#include "fs/core/errno_table.h"
-#include "fs/core/pending_commands.h"
 #include "fs/file/name_access.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/lease_rename.h"

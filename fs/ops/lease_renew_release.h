@@ -7,10 +7,10 @@
 #ifndef HOLDFAST_FS_OPS_LEASE_RENEW_RELEASE_H
 #define HOLDFAST_FS_OPS_LEASE_RENEW_RELEASE_H
 
-#include "fs/core/fuse_request.h"
-#include "fs/core/target.h"
+#include "fs/cluster/target.h"
 #include "fs/file/handle.h"
 #include "fs/flock/lock_owner.h"
+#include "fs/fuse/fuse_request.h"
 #include "fs/ops/write_command.h"
 
 struct lease_change {

@@ -3,14 +3,14 @@
  * expiry. */
 #include "fs/ops/ops.h"
 
+#include "fs/cluster/cluster_rpc.h"
 #include "fs/compat/core/features.h"
-#include "fs/core/cluster_rpc.h"
-#include "fs/core/reply.h"
-#include "fs/core/request_progress.h"
 #include "fs/file/name_access.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/handle_locks.h"
 #include "fs/flock/name_lock.h"
+#include "fs/fuse/reply.h"
+#include "fs/fuse/request_progress.h"
 #include "fs/ops/lease_acquire.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"

@@ -1,12 +1,12 @@
 /* FUSE handlers for LOOKUP and FORGET. */
 #include "fs/ops/ops.h"
 
-#include "fs/core/cluster_rpc.h"
-#include "fs/core/path.h"
-#include "fs/core/reply.h"
+#include "fs/cluster/cluster_rpc.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/request.h"
+#include "fs/fuse/reply.h"
+#include "fs/inode/path.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/loss/lost_walk.h"
 #include "fs/ops/dir_refresh.h"

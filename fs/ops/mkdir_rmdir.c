@@ -4,12 +4,12 @@
  * The kernel has already checked the permission bits (default_permissions). */
 #include "fs/ops/ops.h"
 
+#include "fs/cluster/errno_table.h"
 #include "fs/compat/core/features.h"
-#include "fs/core/errno_table.h"
-#include "fs/core/path.h"
-#include "fs/core/reply.h"
-#include "fs/core/request_progress.h"
 #include "fs/file/permission.h"
+#include "fs/fuse/reply.h"
+#include "fs/fuse/request_progress.h"
+#include "fs/inode/path.h"
 #include "fs/ops/dir_command.h"
 #include "fs/ops/lease_acquire.h"
 #include "fs/watch/inotify_replies.h"

@@ -2,13 +2,13 @@
 #include "fs/ops/small_file_create.h"
 
 #include "fs/compat/core/features.h"
-#include "fs/core/reply.h"
 #include "fs/file/handle.h"
 #include "fs/file/name_access.h"
 #include "fs/file/permission.h"
 #include "fs/flock/handle_locks.h"
 #include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
+#include "fs/fuse/reply.h"
 #include "fs/loss/fence.h"
 #include "fs/loss/job_signal.h"
 #include "fs/ops/lease_acquire.h"
@@ -141,7 +141,7 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     poll_on_open(handle, fi->flags);
     handle_changed(handle);
     fi->fh = handle->number;
-    /* Bypass the page cache. Only sendfile and splice still use it (fs/core/report_snapshot.h). */
+    /* Bypass the page cache. Only sendfile and splice still use it (fs/inode/report_snapshot.h). */
     fi->direct_io = 1;
     if (!small_file_ops_truncate(req, handle, fi) && !snapshot_open(req, handle, fi) &&
         fs_reply_open(req, fi) < 0)

@@ -1,7 +1,7 @@
 /* The FUSE request handlers of the mount, as libfuse calls them.
  *
  * Each handler replies exactly once, immediately or from a callback. holdfast-files(7) and
- * fs/core/errno_table.c list the possible errors. */
+ * fs/cluster/errno_table.c list the possible errors. */
 #ifndef HOLDFAST_FS_OPS_OPS_H
 #define HOLDFAST_FS_OPS_OPS_H
 

@@ -1,8 +1,8 @@
 #include "fs/ops/rate_limit.h"
 
-#include "fs/core/reply.h"
-#include "fs/core/request_id.h"
-#include "fs/core/request_progress.h"
+#include "fs/fuse/reply.h"
+#include "fs/fuse/request_id.h"
+#include "fs/fuse/request_progress.h"
 #include "fs/ops/flock_fcntl.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"

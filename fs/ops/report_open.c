@@ -1,9 +1,9 @@
 #include "fs/ops/report_open.h"
 
-#include "fs/core/cluster_rpc.h"
-#include "fs/core/fuse_request.h"
-#include "fs/core/reply.h"
+#include "fs/cluster/cluster_rpc.h"
 #include "fs/file/name_access.h"
+#include "fs/fuse/fuse_request.h"
+#include "fs/fuse/reply.h"
 #include "fs/view/attr.h"
 #include "fs/view/lock_report.h"
 

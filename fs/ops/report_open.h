@@ -1,5 +1,5 @@
 /* Takes a snapshot of a lock's status report when the lock file is opened, so that sendfile(2) and
- * splice(2) can read it (fs/core/report_snapshot.h). */
+ * splice(2) can read it (fs/inode/report_snapshot.h). */
 #ifndef HOLDFAST_FS_OPS_REPORT_OPEN_H
 #define HOLDFAST_FS_OPS_REPORT_OPEN_H
 

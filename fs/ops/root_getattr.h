@@ -7,7 +7,7 @@
 #ifndef HOLDFAST_FS_OPS_ROOT_GETATTR_H
 #define HOLDFAST_FS_OPS_ROOT_GETATTR_H
 
-#include "fs/core/fuse_request.h"
+#include "fs/fuse/fuse_request.h"
 
 /* Give the root the default attributes of a new cluster, marked as stale, until the cluster is
  * first reached. */

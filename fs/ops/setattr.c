@@ -3,11 +3,11 @@
 
 #include "fs/compat/core/features.h"
 #include "fs/compat/ops/lease_touch.h"
-#include "fs/core/reply.h"
 #include "fs/file/name_access.h"
 #include "fs/file/permission.h"
 #include "fs/flock/handle_locks.h"
 #include "fs/flock/lock_owner.h"
+#include "fs/fuse/reply.h"
 #include "fs/ops/dir_command.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"

@@ -1,8 +1,8 @@
 #include "fs/ops/small_file_change.h"
 
+#include "fs/cluster/cluster_rpc.h"
+#include "fs/cluster/errno_table.h"
 #include "fs/compat/core/features.h"
-#include "fs/core/cluster_rpc.h"
-#include "fs/core/errno_table.h"
 #include "fs/file/handle.h"
 #include "fs/file/name_access.h"
 #include "fs/file/permission.h"

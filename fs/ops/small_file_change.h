@@ -6,8 +6,8 @@
 #ifndef HOLDFAST_FS_OPS_SMALL_FILE_CHANGE_H
 #define HOLDFAST_FS_OPS_SMALL_FILE_CHANGE_H
 
-#include "fs/core/fuse_request.h"
-#include "fs/core/target.h"
+#include "fs/cluster/target.h"
+#include "fs/fuse/fuse_request.h"
 #include "raftstore/base/buf.h"
 
 struct handle;

@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_FS_OPS_SMALL_FILE_OPS_H
 #define HOLDFAST_FS_OPS_SMALL_FILE_OPS_H
 
-#include "fs/core/target.h"
+#include "fs/cluster/target.h"
 #include "fs/file/handle.h"
 
 struct file_change;

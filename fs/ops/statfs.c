@@ -3,9 +3,9 @@
  * outage gives them the last known counts instead of a delay and an error. */
 #include "fs/ops/ops.h"
 
-#include "fs/core/errno_table.h"
-#include "fs/core/fuse_request.h"
-#include "fs/core/reply.h"
+#include "fs/cluster/errno_table.h"
+#include "fs/fuse/fuse_request.h"
+#include "fs/fuse/reply.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/protocol.h"
 

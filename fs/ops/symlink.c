@@ -2,8 +2,8 @@
  * whose target is stored as the lease's note. */
 #include "fs/ops/small_file_change.h"
 
-#include "fs/core/cluster_rpc.h"
-#include "fs/core/reply.h"
+#include "fs/cluster/cluster_rpc.h"
+#include "fs/fuse/reply.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/loss/lost_walk.h"
 #include "fs/ops/lease_acquire.h"

@@ -1,6 +1,6 @@
 /* The table of FUSE operations, and the short handlers of INIT, MKNOD and POLL. */
-#include "fs/core/reply.h"
 #include "fs/file/handle.h"
+#include "fs/fuse/reply.h"
 #include "fs/ops/ops.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/inotify_replies.h"

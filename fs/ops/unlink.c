@@ -2,12 +2,12 @@
 #include "fs/ops/ops.h"
 
 #include "fs/compat/core/features.h"
-#include "fs/core/reply.h"
-#include "fs/core/request_progress.h"
 #include "fs/file/permission.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
+#include "fs/fuse/reply.h"
+#include "fs/fuse/request_progress.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"
 #include "fs/watch/inotify.h"
@@ -18,7 +18,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* The saved progress of a request whose REMOVE has been sent (fs/core/request_progress.h). */
+/* The saved progress of a request whose REMOVE has been sent (fs/fuse/request_progress.h). */
 #define STEP_REMOVE (ENOENT + 1) /* Version 0.3.0 reads the value as an errno plus 1. */
 
 /* Return a lock owner of the calling process that holds the file or its name, or NULL.

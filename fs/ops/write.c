@@ -1,10 +1,10 @@
 #include "fs/ops/write.h"
 
 #include "fs/compat/core/features.h"
-#include "fs/core/reply.h"
-#include "fs/core/request_progress.h"
 #include "fs/flock/handle_locks.h"
 #include "fs/flock/lease_lock.h"
+#include "fs/fuse/reply.h"
+#include "fs/fuse/request_progress.h"
 #include "fs/ops/lease_reinstate.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/ops.h"

@@ -4,10 +4,10 @@
  * each file. */
 #include "fs/ops/ops.h"
 
-#include "fs/core/cluster_rpc.h"
-#include "fs/core/reply.h"
+#include "fs/cluster/cluster_rpc.h"
 #include "fs/file/name_access.h"
 #include "fs/flock/lock_owner.h"
+#include "fs/fuse/reply.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/view/attr.h"
 #include "fs/view/lock_report.h"

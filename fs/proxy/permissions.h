@@ -23,7 +23,7 @@
 #ifndef HOLDFAST_FS_PROXY_PERMISSIONS_H
 #define HOLDFAST_FS_PROXY_PERMISSIONS_H
 
-#include "fs/core/user_access.h"
+#include "fs/file/user_access.h"
 #include "holdfast.pb-c.h"
 #include "raftstore/base/bytes.h"
 #include "raftstore/base/protocol.h"

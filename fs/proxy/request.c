@@ -4,8 +4,8 @@
  * arrival. Keepalives and other requests that need no lookup bypass that queue. */
 #include "fs/proxy/proxy_internal.h"
 
+#include "fs/cluster/target.h"
 #include "fs/compat/core/features.h"
-#include "fs/core/target.h"
 #include "fs/ops/rate_limit.h"
 #include "raftstore/base/credentials.h"
 #include "raftstore/wire/frame.h"

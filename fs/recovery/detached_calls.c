@@ -1,6 +1,6 @@
 #include "fs/recovery/detached_calls.h"
 
-#include "fs/core/fuse_encode.h"
+#include "fs/fuse/fuse_encode.h"
 #include "fs/recovery/inflight.h"
 #include "fs/recovery/reply_replay.h"
 #include "fs/view/attr.h"

@@ -1,6 +1,6 @@
 #include "fs/recovery/inflight.h"
 
-#include "fs/core/request_progress.h"
+#include "fs/fuse/request_progress.h"
 #include "fs/recovery/detached_calls.h"
 #include "fs/recovery/inflight_slots.h"
 #include "fs/recovery/reply_replay.h"

@@ -1,6 +1,6 @@
 #include "fs/recovery/restore_leases.h"
-#include "fs/core/cluster_rpc.h"
-#include "fs/core/pending_commands.h"
+#include "fs/cluster/cluster_rpc.h"
+#include "fs/cluster/pending_commands.h"
 #include "fs/lease/auto_renew.h"
 #include "fs/lease/lease_record.h"
 #include "fs/loss/lock_lost.h"

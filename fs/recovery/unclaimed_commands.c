@@ -1,6 +1,6 @@
 #include "fs/recovery/unclaimed_commands.h"
-#include "fs/core/cluster_rpc.h"
-#include "fs/core/pending_commands.h"
+#include "fs/cluster/cluster_rpc.h"
+#include "fs/cluster/pending_commands.h"
 #include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
 #include "raftstore/base/log.h"

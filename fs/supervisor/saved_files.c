@@ -1,6 +1,6 @@
 #include "fs/supervisor/saved_files.h"
 
-#include "fs/core/inode.h"
+#include "fs/inode/inode.h"
 #include "fs/sys/signaled.h"
 #include "raftstore/wire/pack.h"
 

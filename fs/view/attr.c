@@ -1,11 +1,11 @@
 #include "fs/view/attr.h"
 
 #include "fs/compat/core/features.h"
-#include "fs/core/reply.h"
 #include "fs/file/name_access.h"
 #include "fs/flock/handle_locks.h"
 #include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
+#include "fs/fuse/reply.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"

@@ -1,6 +1,6 @@
 #include "fs/watch/inotify_internal.h"
 
-#include "fs/core/cluster_rpc.h"
+#include "fs/cluster/cluster_rpc.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/view/attr.h"

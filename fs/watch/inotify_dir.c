@@ -1,7 +1,7 @@
 /* Generates inotify events for watched directories with `-o dirwatch` (see inotify.h). */
 #include "fs/watch/inotify_internal.h"
 
-#include "fs/core/cluster_rpc.h"
+#include "fs/cluster/cluster_rpc.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/view/attr.h"

@@ -1,8 +1,8 @@
 #include "fs/watch/inotify_replies.h"
 
-#include "fs/core/fuse_request.h"
-#include "fs/core/reply.h"
 #include "fs/file/tree_lock.h"
+#include "fs/fuse/fuse_request.h"
+#include "fs/fuse/reply.h"
 #include "fs/view/attr.h"
 #include "fs/watch/inotify.h"
 #include "raftstore/base/buf.h"

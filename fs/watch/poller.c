@@ -1,10 +1,10 @@
 #include "fs/watch/poller.h"
 
-#include "fs/core/cluster_rpc.h"
-#include "fs/core/reply.h"
-#include "fs/core/target.h"
+#include "fs/cluster/cluster_rpc.h"
+#include "fs/cluster/target.h"
 #include "fs/flock/handle_locks.h"
 #include "fs/flock/lock_owner.h"
+#include "fs/fuse/reply.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/protocol.h"

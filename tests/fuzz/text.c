@@ -10,7 +10,7 @@
 #include "fs/config/options.h"
 #include "fs/control/event_log.h"
 #include "fs/core/owner_id.h"
-#include "fs/core/path.h"
+#include "fs/inode/path.h"
 #include "fs/ops/write_lines.h"
 #include "fs/view/lock_report.h"
 #include "raftstore/auth/rate.h"

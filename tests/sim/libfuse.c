@@ -1,9 +1,9 @@
-/* Replaces libfuse and fs/core/reply.c on the daemon's side of the simulated /dev/fuse. */
+/* Replaces libfuse and fs/fuse/reply.c on the daemon's side of the simulated /dev/fuse. */
 #include "tests/sim/kernel.h"
 
-#include "fs/core/cached_size.h"
-#include "fs/core/reply.h"
-#include "fs/core/request_id.h"
+#include "fs/fuse/reply.h"
+#include "fs/fuse/request_id.h"
+#include "fs/inode/cached_size.h"
 #include "fs/recovery/inflight.h"
 #include "raftstore/base/buf.h"
 

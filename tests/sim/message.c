@@ -2,7 +2,7 @@
  * operations. */
 #include "tests/sim/kernel.h"
 
-#include "fs/core/reply.h"
+#include "fs/fuse/reply.h"
 #include "fs/ops/ops.h"
 
 #include <assert.h>

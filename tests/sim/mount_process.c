@@ -1,7 +1,7 @@
 /* Simulated processes: their calls, open files, signals and exits. */
 #include "tests/sim/process.h"
 
-#include "fs/core/timed_out_walk.h"
+#include "fs/fuse/timed_out_walk.h"
 
 #include "tests/sim/cable.h"
 

@@ -46,10 +46,10 @@ unit_tests = {
       'file/handle.c',
       'file/referent.c',
       'file/handle_record.c',
-      'core/inode.c',
-      'core/inode_record.c',
-      'core/cached_size.c',
-      'core/report_snapshot.c',
+      'inode/inode.c',
+      'inode/inode_record.c',
+      'inode/cached_size.c',
+      'inode/report_snapshot.c',
     ),
   },
   'fs_holder_probe': {
@@ -62,7 +62,7 @@ unit_tests = {
   },
   'fs_inode': {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
-    'objects': mount_holdfast.extract_objects('core/inode.c', 'core/inode_record.c'),
+    'objects': mount_holdfast.extract_objects('inode/inode.c', 'inode/inode_record.c'),
   },
   'fs_reply_replay': {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],

@@ -4,7 +4,7 @@
 
 #include <cmocka.h>
 
-#include "fs/core/dircache.h"
+#include "fs/inode/dircache.h"
 
 static const struct options adapts = {.dircache_ms = OPTIONS_DIRCACHE_ADAPTS};
 

@@ -1,4 +1,4 @@
-/* Unit tests of fs/core/fuse_stats.c and raftstore/base/prometheus.c. */
+/* Unit tests of fs/fuse/fuse_stats.c and raftstore/base/prometheus.c. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 #include <linux/fuse.h>
 #include <string.h>
 
-#include "fs/core/fuse_stats.h"
+#include "fs/fuse/fuse_stats.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/prometheus.h"
 

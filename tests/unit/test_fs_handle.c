@@ -2,8 +2,8 @@
  * missing object returns ESTALE. */
 #include "fs/file/handle.h"
 
-#include "fs/core/reply.h"
 #include "fs/flock/lock_owner.h"
+#include "fs/fuse/reply.h"
 #include "fs/watch/poller.h"
 
 #include <errno.h>

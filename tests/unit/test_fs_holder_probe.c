@@ -1,5 +1,5 @@
 /* Tests a mount's response when the leader asks whether a lock is still in use. */
-#include "fs/core/cluster_rpc.h"
+#include "fs/cluster/cluster_rpc.h"
 #include "fs/flock/request_internal.h"
 #include "raftstore/base/protocol.h"
 

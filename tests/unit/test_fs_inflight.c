@@ -1,6 +1,6 @@
 /* Tests that a FUSE request fails if it crashes daemons, but not if it was merely in flight when
  * they were killed. */
-#include "fs/core/request_progress.h"
+#include "fs/fuse/request_progress.h"
 #include "fs/recovery/detached_calls.h"
 #include "fs/recovery/inflight.h"
 #include "fs/recovery/reply_replay.h"

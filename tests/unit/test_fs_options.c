@@ -1,4 +1,4 @@
-/* Unit tests of fs/config/options.c and fs/core/path.c. */
+/* Unit tests of fs/config/options.c and fs/inode/path.c. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,7 +13,7 @@
 
 #include "fs/config/mount_helper.h"
 #include "fs/config/options_internal.h"
-#include "fs/core/path.h"
+#include "fs/inode/path.h"
 #include "raftstore/options/mount_commas.h"
 
 /* Split a command line at spaces.  Return: the number of arguments. */

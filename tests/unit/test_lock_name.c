@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "fs/core/path.h"
+#include "fs/inode/path.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/lock/lock.h"

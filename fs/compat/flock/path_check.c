@@ -1,6 +1,6 @@
 #include "fs/compat/flock/path_check.h"
 
-#include "fs/core/errno_table.h"
+#include "fs/cluster/errno_table.h"
 #include "fs/flock/request_internal.h"
 #include "raftstore/wire/pack.h"
 

@@ -1,0 +1,122 @@
+#include "fs/fuse/reply.h"
+
+#include "fs/fuse/fuse_encode.h"
+#include "fs/fuse/request_id.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <string.h>
+
+/* Send a reply or, if `unique` is 0, a notification.  Return: 0, or a negative errno. */
+static int
+send_message(const struct fs *fs, uint64_t unique, int code, const void *body, size_t size)
+{
+    struct fuse_out_header head = {
+        .len = (uint32_t)(sizeof head + size), .error = code, .unique = unique};
+    struct iovec parts[] = {{&head, sizeof head}, {(void *)(uintptr_t)body, size}};
+    if (fs->send_message == NULL) /* The daemon is not connected to the kernel yet. */
+        return -ENOTCONN;
+    return fs->send_message(fs, parts, size > 0 ? 2 : 1) < 0 ? -errno : 0;
+}
+
+static int reply(fuse_req_t req, int error, const void *body, size_t size)
+{
+    const struct fs *fs = fuse_req_userdata(req);
+    uint64_t unique = request_id_take(req);
+    assert(error >= 0);
+    fuse_reply_none(req); /* Frees the request. */
+    return send_message(fs, unique, -error, body, size);
+}
+
+int fs_reply_err(fuse_req_t req, int error)
+{
+    struct fs *fs = fuse_req_userdata(req);
+    uint32_t thread = (uint32_t)fuse_req_ctx(req)->pid;
+    if (error == ESTALE)
+        fs->unconfirmed[thread % FS_UNCONFIRMED_LOOKUPS] =
+            (struct unconfirmed_lookup){thread, true, 0, uv_now(fs->loop)};
+    return reply(req, error, NULL, 0);
+}
+
+int fs_reply_entry(fuse_req_t req, const struct fuse_entry_param *entry)
+{
+    struct fuse_entry_out out = fuse_encode_entry(entry);
+    return reply(req, 0, &out, sizeof out);
+}
+
+int fs_reply_create(fuse_req_t req,
+                    const struct fuse_entry_param *entry,
+                    const struct fuse_file_info *fi)
+{
+    struct {
+        struct fuse_entry_out entry;
+        struct fuse_open_out open;
+    } out = {fuse_encode_entry(entry), fuse_encode_open(fi)};
+    return reply(req, 0, &out, sizeof out);
+}
+
+int fs_reply_attr(fuse_req_t req, const struct stat *attr, double timeout_s)
+{
+    struct fuse_attr_out out = fuse_encode_attr(attr, timeout_s);
+    return reply(req, 0, &out, sizeof out);
+}
+
+int fs_reply_open(fuse_req_t req, const struct fuse_file_info *fi)
+{
+    struct fuse_open_out out = fuse_encode_open(fi);
+    return reply(req, 0, &out, sizeof out);
+}
+
+int fs_reply_write(fuse_req_t req, size_t size)
+{
+    struct fuse_write_out out = {.size = (uint32_t)size};
+    return reply(req, 0, &out, sizeof out);
+}
+
+int fs_reply_buf(fuse_req_t req, const char *data, size_t size)
+{
+    return reply(req, 0, data, size);
+}
+
+int fs_reply_readlink(fuse_req_t req, const char *text)
+{
+    return fs_reply_buf(req, text, strlen(text));
+}
+
+int fs_reply_statfs(fuse_req_t req, const struct statvfs *stats)
+{
+    struct fuse_statfs_out out = fuse_encode_statfs(stats);
+    return reply(req, 0, &out, sizeof out);
+}
+
+int fs_reply_xattr(fuse_req_t req, size_t size)
+{
+    struct fuse_getxattr_out out = {.size = (uint32_t)size};
+    return reply(req, 0, &out, sizeof out);
+}
+
+int fs_reply_lock(fuse_req_t req, const struct flock *lock)
+{
+    struct fuse_lk_out out = fuse_encode_lock(lock);
+    return reply(req, 0, &out, sizeof out);
+}
+
+int fs_reply_poll(fuse_req_t req, unsigned events)
+{
+    struct fuse_poll_out out = {.revents = events};
+    return reply(req, 0, &out, sizeof out);
+}
+
+void fs_notify_attr_changed(const struct fs *fs, fuse_ino_t ino)
+{
+    /* A negative offset leaves the cached data alone. */
+    struct fuse_notify_inval_inode_out out = {.ino = ino, .off = -1};
+    (void)send_message(fs, 0, FUSE_NOTIFY_INVAL_INODE, &out, sizeof out);
+}
+
+void fs_notify_poll(const struct fs *fs, uint64_t poll_number)
+{
+    struct fuse_notify_poll_wakeup_out out = {.kh = poll_number};
+    if (poll_number != 0)
+        (void)send_message(fs, 0, FUSE_NOTIFY_POLL, &out, sizeof out);
+}

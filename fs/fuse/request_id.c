@@ -1,0 +1,63 @@
+#include "fs/fuse/request_id.h"
+
+#include "raftstore/base/memory.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+struct request_id {
+    fuse_req_t req; /* The hash key. */
+    uint64_t unique;
+    UT_hash_handle hh;
+};
+
+static struct request_id *find(const struct fs *fs, fuse_req_t req)
+{
+    struct request_id *id;
+    HASH_FIND_PTR(fs->request_ids, &req, id);
+    return id;
+}
+
+static uint64_t claim_current(struct fs *fs)
+{
+    uint64_t unique = fs->current.unclaimed;
+    assert(unique != 0); /* Otherwise a handler has returned without request_id_keep(). */
+    fs->current.unclaimed = 0;
+    return unique;
+}
+
+uint64_t request_id_keep(fuse_req_t req)
+{
+    struct fs *fs = fuse_req_userdata(req);
+    struct request_id *id = find(fs, req);
+    if (id == NULL) {
+        id = xmalloc(sizeof *id);
+        *id = (struct request_id){.req = req, .unique = claim_current(fs)};
+        HASH_ADD_PTR(fs->request_ids, req, id);
+    }
+    return id->unique;
+}
+
+uint64_t request_id_take(fuse_req_t req)
+{
+    struct fs *fs = fuse_req_userdata(req);
+    struct request_id *id = find(fs, req);
+    if (id == NULL)
+        return claim_current(fs);
+    uint64_t unique = id->unique;
+    assert(fs->request_ids != NULL);
+    HASH_DEL(fs->request_ids, id);
+    free(id);
+    return unique;
+}
+
+void request_ids_free(struct fs *fs)
+{
+    struct request_id *id = fs->request_ids;
+    HASH_CLEAR(hh, fs->request_ids);
+    while (id != NULL) {
+        struct request_id *next = id->hh.next;
+        free(id);
+        id = next;
+    }
+}

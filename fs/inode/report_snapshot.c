@@ -1,0 +1,90 @@
+#include "fs/inode/report_snapshot.h"
+
+#include "fs/core/fs.h"
+#include "fs/fuse/reply.h"
+#include "fs/inode/cached_size.h"
+
+void report_snapshot_attach(struct report_snapshot *s,
+                            struct report_snapshot **reader,
+                            struct bytes text)
+{
+    s->text.size = 0;
+    buf_add(&s->text, text.data, text.size);
+    report_snapshot_add_reader(s, reader);
+}
+
+void report_snapshot_add_reader(struct report_snapshot *s, struct report_snapshot **reader)
+{
+    if (*reader == NULL) /* A restarted daemon can receive an OPEN that it has restored already. */
+        s->n_readers++;
+    *reader = s;
+}
+
+void report_snapshot_detach(struct report_snapshot **reader)
+{
+    struct report_snapshot *s = *reader;
+    *reader = NULL;
+    if (s != NULL && --s->n_readers == 0)
+        buf_deinit(&s->text);
+}
+
+struct bytes report_snapshot_text(const struct report_snapshot *s)
+{
+    return s != NULL ? buf_bytes(&s->text) : bytes_str("");
+}
+
+/* Make the kernel discard the attributes of all responses that are in flight.  The negative offset
+ * leaves the page cache alone: waiting for a page that is being read would deadlock the daemon. */
+static void invalidate_attributes(const struct fs *fs, uint64_t node)
+{
+    fs_notify_attr_changed(fs, node);
+}
+
+void report_snapshot_publish(const struct report_snapshot *s,
+                             struct fs *fs,
+                             uint64_t node,
+                             void (*done)(void *arg),
+                             void *arg)
+{
+    /* Attribute responses sent before the first reader opened the file report size 0, and must not
+     * overwrite the new size. */
+    if (s->n_readers == 1)
+        invalidate_attributes(fs, node);
+    cached_size_raise(fs, node, report_snapshot_text(s), done, arg);
+}
+
+bool report_snapshot_serves(const struct fuse_file_info *fi)
+{
+    return fi->lock_owner == 0; /* The kernel sends the lock owner only with direct I/O. */
+}
+
+/* Return true if the snapshot determines the file's cached size: it has readers, and `st` shows
+ * size 0. Any other size belongs to a small file whose lock is free, and takes precedence. */
+static bool is_in_use(const struct report_snapshot *s, const struct stat *st)
+{
+    return s->n_readers > 0 && st->st_size == 0;
+}
+
+void report_snapshot_on_lookup(struct report_snapshot *s, struct fuse_entry_param *entry)
+{
+    s->mode = entry->attr.st_mode;
+    s->uid = entry->attr.st_uid;
+    s->gid = entry->attr.st_gid;
+    if (!is_in_use(s, &entry->attr))
+        return;
+    entry->attr.st_size = (off_t)s->text.size;
+    entry->attr_timeout = 0;
+}
+
+bool report_snapshot_on_getattr(const struct report_snapshot *s,
+                                const struct fs *fs,
+                                uint64_t node,
+                                struct stat *st)
+{
+    if (!is_in_use(s, st))
+        return false;
+    /* The kernel must apply new permissions.  The next LOOKUP or OPEN restores the size. */
+    if (st->st_mode == s->mode && st->st_uid == s->uid && st->st_gid == s->gid)
+        invalidate_attributes(fs, node);
+    return true;
+}
