@@ -1,11 +1,11 @@
 # What records of the mount's state hold.
 saved_pb = custom_target(
   'saved-pb',
-  input: ['state/saved.proto', 'state/saved_locks.proto'],
+  input: ['saved/saved.proto', 'saved/saved_locks.proto'],
   output: ['saved.pb-c.c', 'saved_locks.pb-c.c', 'saved.pb-c.h', 'saved_locks.pb-c.h'],
   command: [
     protoc,
-    '--proto_path=@CURRENT_SOURCE_DIR@/state',
+    '--proto_path=@CURRENT_SOURCE_DIR@/saved',
     '--c_out=@OUTDIR@',
     '@INPUT@',
   ],
@@ -34,7 +34,7 @@ fs_pure_sources = files(
   'sys/signaled.c',
   'sys/crash_context.c',
   'sys/open_beneath.c',
-  'view/lock_report.c',
+  'attr/lock_report.c',
   'config/mount_helper.c',
   'core/mkstemp_guard.c',
   'config/options.c',
@@ -45,8 +45,8 @@ fs_pure_sources = files(
   'core/subscriptions.c',
   'proxy/quota.c',
   'proxy/permissions.c',
-  'state/record.c',
-  'state/record_check.c',
+  'saved/saved.c',
+  'saved/saved_check.c',
   'file/user_access.c',
   'ops/write_command.c',
   'ops/write_lines.c',
@@ -70,7 +70,7 @@ fs_logic_sources = files(
   'compat/flock/lease_check.c',
   'compat/flock/path_check.c',
   'compat/ops/lease_touch.c',
-  'view/attr.c',
+  'attr/attr.c',
   'cluster/cluster_rpc.c',
   'file/dir_handle.c',
   'ops/small_file_change.c',
@@ -180,12 +180,12 @@ fs_proxy_sources = files(
   'proxy/request.c',
 )
 
-saved_judge_sources = files('state/record_compat.c')
+saved_compat_sources = files('saved/saved_compat.c')
 
 mount_holdfast = executable(
   'mount.holdfast',
   fs_logic_sources,
-  saved_judge_sources,
+  saved_compat_sources,
   fs_proxy_sources,
   files(
     'daemon/fuse_session.c',

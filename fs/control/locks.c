@@ -9,12 +9,12 @@
  * the cluster. */
 #include "fs/control/control_internal.h"
 
+#include "fs/attr/attr.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/cluster/errno_table.h"
 #include "fs/fuse/fuse_request.h"
 #include "fs/fuse/reply.h"
 #include "fs/inode/path.h"
-#include "fs/view/attr.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 

@@ -5,12 +5,12 @@
  * node is unreachable or does not respond within QUICK_MS. */
 #include "fs/control/control_internal.h"
 
+#include "fs/attr/lock_report.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/cluster/errno_table.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/fuse/fuse_request.h"
 #include "fs/fuse/reply.h"
-#include "fs/view/lock_report.h"
 #include "raftstore/base/fields.h"
 #include "raftstore/base/version.h"
 #include "raftstore/wire/pack.h"

@@ -19,7 +19,7 @@
 #include "fs/inode/inode.h"
 #include "fs/lease/auto_renew.h"
 #include "fs/lease/lease_table.h"
-#include "fs/state/record.h"
+#include "fs/saved/saved.h"
 #include "fs/sys/process.h"
 #include "fs/sys/signal_queue.h"
 #include "fs/sys/user_names.h"

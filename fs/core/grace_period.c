@@ -1,7 +1,7 @@
 #include "fs/core/grace_period.h"
 
 #include "fs/core/fs.h"
-#include "fs/state/record_fields.h"
+#include "fs/saved/saved_fields.h"
 #include "fs/sys/job.h"
 #include "raftstore/base/log.h"
 #include "raftstore/wire/pack.h"

@@ -7,7 +7,7 @@
 #ifndef HOLDFAST_FS_CORE_GRACE_PERIOD_H
 #define HOLDFAST_FS_CORE_GRACE_PERIOD_H
 
-#include "fs/state/record.h"
+#include "fs/saved/saved.h"
 #include "fs/sys/process.h"
 #include "raftstore/client/boot_timer.h"
 

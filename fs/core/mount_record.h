@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_FS_CORE_MOUNT_RECORD_H
 #define HOLDFAST_FS_CORE_MOUNT_RECORD_H
 
-#include "fs/state/record.h"
+#include "fs/saved/saved.h"
 
 #include <stdbool.h>
 #include <stdint.h>

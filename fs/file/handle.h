@@ -1,6 +1,6 @@
 /* Open files of the mount.
  *
- * Each handle has a saved record (fs/state/record.h) until the kernel closes the file. Code that
+ * Each handle has a saved record (fs/saved/saved.h) until the kernel closes the file. Code that
  * modifies a saved field must call handle_changed(). */
 #ifndef HOLDFAST_FS_FILE_HANDLE_H
 #define HOLDFAST_FS_FILE_HANDLE_H

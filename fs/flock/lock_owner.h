@@ -163,7 +163,7 @@ struct lock_owner *lock_owner_alloc(struct fs *fs,
 void lock_owner_attach(struct lock_owner *l);
 
 /* Mark the lock owner as modified, so that it is saved again for a daemon restart
- * (fs/state/record.h). */
+ * (fs/saved/saved.h). */
 void lock_owner_changed(struct lock_owner *l);
 
 /* Record that the program holds the bytes start..end in `mode` (RANGE_NONE: not at all). */

@@ -1,6 +1,6 @@
 #include "fs/flock/lock_owner_ranges.h"
 
-#include "fs/state/record_fields.h"
+#include "fs/saved/saved_fields.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>

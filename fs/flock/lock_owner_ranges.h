@@ -1,4 +1,4 @@
-/* Changes a lock owner's byte ranges and keeps their saved records (fs/state/record.h) up to date.
+/* Changes a lock owner's byte ranges and keeps their saved records (fs/saved/saved.h) up to date.
  *
  * A few ranges are saved in the owner's own record, which is rewritten on every change. Above
  * LOCK_OWNER_RANGES_INLINE_MAX each range has a SAVED_RANGE record instead, so that the cost of a

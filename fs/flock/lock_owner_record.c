@@ -2,7 +2,7 @@
 
 #include "fs/flock/lock_owner_ranges.h"
 #include "fs/flock/request_internal.h"
-#include "fs/state/record_fields.h"
+#include "fs/saved/saved_fields.h"
 #include "raftstore/wire/pack.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* Saves the owners of flock and fcntl locks (fs/state/record.h) for a restarted daemon. */
+/* Saves the owners of flock and fcntl locks (fs/saved/saved.h) for a restarted daemon. */
 #ifndef HOLDFAST_FS_FLOCK_LOCK_OWNER_RECORD_H
 #define HOLDFAST_FS_FLOCK_LOCK_OWNER_RECORD_H
 

@@ -15,13 +15,13 @@
  * path during an outage (timed_out_walk.h).
  *
  * Any other inode exists while the kernel or the daemon references it.  Inodes are saved
- * (fs/state/record.h), so call inode_changed() after every change.  The attributes that stat(2) shows
+ * (fs/saved/saved.h), so call inode_changed() after every change.  The attributes that stat(2) shows
  * change only through the functions here, which do that themselves. */
 #ifndef HOLDFAST_FS_INODE_INODE_H
 #define HOLDFAST_FS_INODE_INODE_H
 
 #include "fs/inode/report_snapshot.h"
-#include "fs/state/record.h"
+#include "fs/saved/saved.h"
 
 #include <bsd/sys/queue.h>
 #include <stdbool.h>

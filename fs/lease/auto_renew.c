@@ -1,6 +1,6 @@
 #include "fs/lease/auto_renew.h"
 
-#include "fs/state/record_fields.h"
+#include "fs/saved/saved_fields.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
 

@@ -1,7 +1,7 @@
 #include "fs/lease/lease_record.h"
 
 #include "fs/lease/auto_renew.h"
-#include "fs/state/record_fields.h"
+#include "fs/saved/saved_fields.h"
 #include "raftstore/client/lease.h"
 #include "raftstore/wire/pack.h"
 

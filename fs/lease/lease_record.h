@@ -1,4 +1,4 @@
-/* Serializes leases into the records that survive a daemon restart (fs/state/record.h). */
+/* Serializes leases into the records that survive a daemon restart (fs/saved/saved.h). */
 #ifndef HOLDFAST_FS_LEASE_LEASE_RECORD_H
 #define HOLDFAST_FS_LEASE_LEASE_RECORD_H
 

@@ -12,7 +12,7 @@
 #define HOLDFAST_FS_LEASE_LEASE_TABLE_H
 
 #include "fs/lease/loss_log.h"
-#include "fs/state/record.h"
+#include "fs/saved/saved.h"
 #include "fs/sys/process.h"
 #include "fs/sys/process_watch.h"
 #include "raftstore/client/lease.h"
@@ -296,7 +296,7 @@ void lease_ref(struct lease *h);
 void lease_unref(struct lease *h);
 
 /* Mark the lease to be saved for a restarted daemon. Call after changing a field of its record
- * (fs/state/record.h). */
+ * (fs/saved/saved.h). */
 void lease_changed(struct lease *h);
 
 /* Add a lease from the previous daemon's records.  The caller fills in the remaining fields.

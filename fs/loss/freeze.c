@@ -1,7 +1,7 @@
 #include "fs/loss/freeze.h"
 
 #include "fs/core/fs.h"
-#include "fs/state/record_fields.h"
+#include "fs/saved/saved_fields.h"
 #include "raftstore/wire/pack.h"
 
 #include <signal.h>

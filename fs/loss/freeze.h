@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_FS_LOSS_FREEZE_H
 #define HOLDFAST_FS_LOSS_FREEZE_H
 
-#include "fs/state/record.h"
+#include "fs/saved/saved.h"
 #include "fs/sys/process.h"
 
 struct fs;

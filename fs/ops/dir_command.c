@@ -1,5 +1,6 @@
 #include "fs/ops/dir_command.h"
 
+#include "fs/attr/attr.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/cluster/errno_table.h"
 #include "fs/compat/core/features.h"
@@ -7,7 +8,6 @@
 #include "fs/fuse/request_progress.h"
 #include "fs/inode/path.h"
 #include "fs/ops/lease_renew_release.h"
-#include "fs/view/attr.h"
 #include "fs/watch/inotify.h"
 #include "raftstore/base/protocol.h"
 

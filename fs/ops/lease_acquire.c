@@ -1,5 +1,6 @@
 #include "fs/ops/lease_acquire.h"
 
+#include "fs/attr/attr.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/cluster/errno_table.h"
 #include "fs/compat/core/features.h"
@@ -10,7 +11,6 @@
 #include "fs/fuse/reply.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/loss/lost_walk.h"
-#include "fs/view/attr.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"

@@ -1,5 +1,6 @@
 #include "fs/ops/lease_renew_release.h"
 
+#include "fs/attr/attr.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/cluster/errno_table.h"
 #include "fs/cluster/pending_commands.h"
@@ -10,7 +11,6 @@
 #include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
-#include "fs/view/attr.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/client/resume.h"

@@ -3,6 +3,7 @@
  * expiry. */
 #include "fs/ops/ops.h"
 
+#include "fs/attr/attr.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/compat/core/features.h"
 #include "fs/file/name_access.h"
@@ -14,7 +15,6 @@
 #include "fs/ops/lease_acquire.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"
-#include "fs/view/attr.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"

@@ -1,6 +1,7 @@
 /* FUSE handlers for LOOKUP and FORGET. */
 #include "fs/ops/ops.h"
 
+#include "fs/attr/attr.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/lease_rename.h"
@@ -13,7 +14,6 @@
 #include "fs/ops/own_lookup.h"
 #include "fs/ops/root_getattr.h"
 #include "fs/sys/kernel_lookup.h"
-#include "fs/view/attr.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/inotify_replies.h"
 #include "raftstore/base/buf.h"

@@ -1,6 +1,7 @@
 /* FUSE handlers for CREATE, OPEN, FLUSH, RELEASE and FSYNC. */
 #include "fs/ops/small_file_create.h"
 
+#include "fs/attr/attr.h"
 #include "fs/compat/core/features.h"
 #include "fs/file/handle.h"
 #include "fs/file/name_access.h"
@@ -19,7 +20,6 @@
 #include "fs/ops/write.h"
 #include "fs/ops/write_draft.h"
 #include "fs/sys/job.h"
-#include "fs/view/attr.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/poller.h"
 #include "raftstore/base/lock_name.h"

@@ -1,14 +1,14 @@
 /* FUSE handler for READ. */
 #include "fs/flock/request.h"
 
+#include "fs/attr/attr.h"
+#include "fs/attr/lock_report.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/file/name_access.h"
 #include "fs/flock/handle_locks.h"
 #include "fs/flock/name_lock.h"
 #include "fs/fuse/reply.h"
 #include "fs/ops/ops.h"
-#include "fs/view/attr.h"
-#include "fs/view/lock_report.h"
 #include "fs/watch/poller.h"
 #include "raftstore/base/protocol.h"
 

@@ -1,6 +1,7 @@
 /* FUSE handlers for OPENDIR, READDIR and RELEASEDIR. */
 #include "fs/ops/ops.h"
 
+#include "fs/attr/attr.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/cluster/errno_table.h"
 #include "fs/cluster/target.h"
@@ -8,7 +9,6 @@
 #include "fs/fuse/fuse_request.h"
 #include "fs/fuse/reply.h"
 #include "fs/inode/path.h"
-#include "fs/view/attr.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"

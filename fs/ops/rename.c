@@ -2,7 +2,7 @@
  *
  * A caller that gets ETIMEDOUT cannot know which name its lease has, so the lease is
  * released. */
-#include "fs/view/attr.h"
+#include "fs/attr/attr.h"
 
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/cluster/errno_table.h"

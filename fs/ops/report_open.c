@@ -1,11 +1,11 @@
 #include "fs/ops/report_open.h"
 
+#include "fs/attr/attr.h"
+#include "fs/attr/lock_report.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/file/name_access.h"
 #include "fs/fuse/fuse_request.h"
 #include "fs/fuse/reply.h"
-#include "fs/view/attr.h"
-#include "fs/view/lock_report.h"
 
 #include <errno.h>
 #include <fcntl.h>

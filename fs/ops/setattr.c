@@ -1,6 +1,7 @@
 /* FUSE handler for SETATTR: touch renews a lease; chmod, chown and truncate change small files. */
 #include "fs/ops/ops.h"
 
+#include "fs/attr/attr.h"
 #include "fs/compat/core/features.h"
 #include "fs/compat/ops/lease_touch.h"
 #include "fs/file/name_access.h"
@@ -13,7 +14,6 @@
 #include "fs/ops/small_file_change.h"
 #include "fs/ops/small_file_ops.h"
 #include "fs/ops/write_draft.h"
-#include "fs/view/attr.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>

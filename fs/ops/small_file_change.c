@@ -1,5 +1,6 @@
 #include "fs/ops/small_file_change.h"
 
+#include "fs/attr/attr.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/cluster/errno_table.h"
 #include "fs/compat/core/features.h"
@@ -10,7 +11,6 @@
 #include "fs/flock/handle_locks.h"
 #include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
-#include "fs/view/attr.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"

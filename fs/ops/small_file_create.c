@@ -1,5 +1,6 @@
 #include "fs/ops/small_file_create.h"
 
+#include "fs/attr/attr.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/cluster/errno_table.h"
 #include "fs/cluster/target.h"
@@ -11,7 +12,6 @@
 #include "fs/fuse/reply.h"
 #include "fs/fuse/request_progress.h"
 #include "fs/ops/ops.h"
-#include "fs/view/attr.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"

@@ -1,5 +1,6 @@
 #include "fs/ops/small_file_ops.h"
 
+#include "fs/attr/attr.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/compat/core/features.h"
 #include "fs/file/name_access.h"
@@ -11,7 +12,6 @@
 #include "fs/ops/small_file_change.h"
 #include "fs/ops/write_draft.h"
 #include "fs/sys/open_files.h"
-#include "fs/view/attr.h"
 #include "raftstore/base/protocol.h"
 
 #include <errno.h>

@@ -4,13 +4,13 @@
  * each file. */
 #include "fs/ops/ops.h"
 
+#include "fs/attr/attr.h"
+#include "fs/attr/lock_report.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/file/name_access.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/fuse/reply.h"
 #include "fs/ops/lease_renew_release.h"
-#include "fs/view/attr.h"
-#include "fs/view/lock_report.h"
 #include "raftstore/base/duration.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/base/version.h"

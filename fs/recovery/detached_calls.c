@@ -1,9 +1,9 @@
 #include "fs/recovery/detached_calls.h"
 
+#include "fs/attr/attr.h"
 #include "fs/fuse/fuse_encode.h"
 #include "fs/recovery/inflight.h"
 #include "fs/recovery/reply_replay.h"
-#include "fs/view/attr.h"
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"

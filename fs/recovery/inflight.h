@@ -1,7 +1,7 @@
 /* Saves the FUSE requests that have no reply yet, so that a restarted daemon can replay them.
  *
  * The kernel delivers each request only once, so read(2) places it in shared memory that outlives
- * the daemon.  A request that has no reply after processing gets a record (fs/state/record.h) or a
+ * the daemon.  A request that has no reply after processing gets a record (fs/saved/saved.h) or a
  * cheaper slot (inflight_slots.h).  The reply later replaces that record:
  *
  *     read buffer -> SAVED_REQUEST -> SAVED_REPLY -> written to the kernel -> removed

@@ -4,7 +4,7 @@
 #include "fs/lease/auto_renew.h"
 #include "fs/lease/lease_record.h"
 #include "fs/loss/lock_lost.h"
-#include "fs/state/record_fields.h"
+#include "fs/saved/saved_fields.h"
 #include "raftstore/base/log.h"
 #include "raftstore/wire/pack.h"
 

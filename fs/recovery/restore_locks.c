@@ -6,7 +6,7 @@
 #include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/recovery/restore_leases.h"
-#include "fs/state/record_fields.h"
+#include "fs/saved/saved_fields.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>

@@ -1,6 +1,6 @@
 #include "fs/supervisor/live_upgrade.h"
 
-#include "fs/state/record_compat.h"
+#include "fs/saved/saved_compat.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/notify.h"

@@ -1,7 +1,7 @@
 #include "fs/supervisor/lost_signal.h"
 
 #include "fs/lease/lease_table.h"
-#include "fs/state/record_fields.h"
+#include "fs/saved/saved_fields.h"
 #include "fs/sys/job.h"
 #include "fs/sys/signaled.h"
 #include "raftstore/base/clock.h"

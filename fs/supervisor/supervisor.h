@@ -1,7 +1,7 @@
 /* The supervisor: the parent process that restarts a mount's daemon when it dies.
  *
  * The supervisor's pid, signals and exit status are those of the mount.  It has no threads and
- * never accesses the mounted file system.  It holds /dev/fuse, the saved state (fs/state/record.h)
+ * never accesses the mounted file system.  It holds /dev/fuse, the saved state (fs/saved/saved.h)
  * and the listening socket (fs/proxy/socket_dir.h) across daemon restarts:
  *
  *     supervisor -- fork() --> daemon: mounts, sends /dev/fuse, serves, dies

@@ -1,9 +1,9 @@
 #include "fs/watch/inotify_internal.h"
 
+#include "fs/attr/attr.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/lock_owner.h"
-#include "fs/view/attr.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"

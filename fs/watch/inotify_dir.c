@@ -1,10 +1,10 @@
 /* Generates inotify events for watched directories with `-o dirwatch` (see inotify.h). */
 #include "fs/watch/inotify_internal.h"
 
+#include "fs/attr/attr.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/lock_owner.h"
-#include "fs/view/attr.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"

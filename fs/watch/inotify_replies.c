@@ -1,9 +1,9 @@
 #include "fs/watch/inotify_replies.h"
 
+#include "fs/attr/attr.h"
 #include "fs/file/tree_lock.h"
 #include "fs/fuse/fuse_request.h"
 #include "fs/fuse/reply.h"
-#include "fs/view/attr.h"
 #include "fs/watch/inotify.h"
 #include "raftstore/base/buf.h"
 

@@ -1,11 +1,11 @@
 #include "fs/watch/poller.h"
 
+#include "fs/attr/attr.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/cluster/target.h"
 #include "fs/flock/handle_locks.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/fuse/reply.h"
-#include "fs/view/attr.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"

@@ -1,12 +1,12 @@
 /* Starts and frees the daemon of a simulated mount, as fs/daemon/ does for a real one. */
 #include "tests/sim/mount_internal.h"
 
+#include "fs/attr/attr.h"
 #include "fs/control/control.h"
 #include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/recovery/inflight.h"
 #include "fs/recovery/restore.h"
-#include "fs/view/attr.h"
 #include "raftstore/client/internal.h"
 #include "tests/sim/cable.h"
 #include "tests/sim/outage.h"

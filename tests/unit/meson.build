@@ -71,7 +71,7 @@ unit_tests = {
   'fs_write_lines': {'deps': [fs_dep]},
   'fs_saved': {
     'deps': [wire_dep, saved_pb_dep],
-    'sources': ['../../fs/state/record.c', '../../fs/state/record_check.c'],
+    'sources': ['../../fs/saved/saved.c', '../../fs/saved/saved_check.c'],
     'c_args': '-DSAVED_CHECKED',
   },
   'gateway': {
@@ -120,7 +120,7 @@ unit_tests = {
   'otlp': {'deps': [telemetry_otlp_dep]},
   'pack': {'deps': [saved_pb_dep, wire_dep]},
   'proxy_permissions': {'deps': [fs_dep]},
-  'record_compat': {'deps': [fs_dep, saved_pb_dep], 'sources': [saved_judge_sources]},
+  'record_compat': {'deps': [fs_dep, saved_pb_dep], 'sources': [saved_compat_sources]},
   'records': {'deps': [base_dep], 'link_args': '-Wl,--wrap=fallocate64'},
   'saved_files': {'deps': [auth_dep, ca_dep]},
   'span': {'deps': [telemetry_otlp_dep]},

@@ -1,4 +1,4 @@
-/* Unit tests of fs/view/lock_report.c and fs/cluster/errno_table.c. */
+/* Unit tests of fs/attr/lock_report.c and fs/cluster/errno_table.c. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,8 +9,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/attr/lock_report.h"
 #include "fs/cluster/errno_table.h"
-#include "fs/view/lock_report.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 

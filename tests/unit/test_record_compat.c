@@ -1,6 +1,6 @@
 /* Tests the compatibility check of saved records that precedes a live upgrade. */
-#include "fs/state/record.h"
-#include "fs/state/record_compat.h"
+#include "fs/saved/saved.h"
+#include "fs/saved/saved_compat.h"
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"

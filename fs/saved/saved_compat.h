@@ -1,7 +1,7 @@
 /* Checks whether this version of the daemon can read a mount's saved state, without restoring it.
  */
-#ifndef HOLDFAST_FS_STATE_RECORD_COMPAT_H
-#define HOLDFAST_FS_STATE_RECORD_COMPAT_H
+#ifndef HOLDFAST_FS_SAVED_SAVED_COMPAT_H
+#define HOLDFAST_FS_SAVED_SAVED_COMPAT_H
 
 #include "raftstore/base/records.h"
 

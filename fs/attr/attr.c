@@ -1,4 +1,4 @@
-#include "fs/view/attr.h"
+#include "fs/attr/attr.h"
 
 #include "fs/compat/core/features.h"
 #include "fs/file/name_access.h"

@@ -1,7 +1,7 @@
 /* Formats the report that `cat LOCK` prints: key=value lines, one block per hold. Performs no I/O.
  */
-#ifndef HOLDFAST_FS_VIEW_LOCK_REPORT_H
-#define HOLDFAST_FS_VIEW_LOCK_REPORT_H
+#ifndef HOLDFAST_FS_ATTR_LOCK_REPORT_H
+#define HOLDFAST_FS_ATTR_LOCK_REPORT_H
 
 #include "raftstore/base/buf.h"
 

@@ -1,5 +1,5 @@
 /* Debug check that detects saved objects that were modified without a call to saved_changed(). */
-#include "fs/state/record.h"
+#include "fs/saved/saved.h"
 
 #include "raftstore/base/log.h"
 
@@ -60,7 +60,7 @@ void saved_check(struct saved_state *all)
         struct bytes saved = records_at(all->records, s->place).content;
         if (bytes_equal(now, saved))
             continue;
-        LOG_ERROR("an object was changed without saved_changed(): see fs/state/saved.proto",
+        LOG_ERROR("an object was changed without saved_changed(): see fs/saved/saved.proto",
                   "kind=%u field=%u", s->type->kind, difference(now, saved));
         abort();
     }

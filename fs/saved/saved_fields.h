@@ -1,6 +1,6 @@
-/* Converts process IDs to and from the fields of saved records (fs/state/saved_locks.proto). */
-#ifndef HOLDFAST_FS_STATE_RECORD_FIELDS_H
-#define HOLDFAST_FS_STATE_RECORD_FIELDS_H
+/* Converts process IDs to and from the fields of saved records (fs/saved/saved_locks.proto). */
+#ifndef HOLDFAST_FS_SAVED_SAVED_FIELDS_H
+#define HOLDFAST_FS_SAVED_SAVED_FIELDS_H
 
 #include "fs/sys/process.h"
 #include "raftstore/base/buf.h"

@@ -1,6 +1,6 @@
-#include "fs/state/record_compat.h"
+#include "fs/saved/saved_compat.h"
 
-#include "fs/state/record.h"
+#include "fs/saved/saved.h"
 #include "raftstore/base/log.h"
 #include "raftstore/wire/pack.h"
 

@@ -1,4 +1,4 @@
-#include "fs/state/record.h"
+#include "fs/saved/saved.h"
 
 #include "raftstore/base/log.h"
 #include "raftstore/base/sanitized.h"

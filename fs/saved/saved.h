@@ -5,8 +5,8 @@
  * object's pack() function writes must call saved_changed().  The changed records are committed
  * together before their effects become visible, that is, before a reply to the kernel and before
  * anything is sent to the cluster. */
-#ifndef HOLDFAST_FS_STATE_RECORD_H
-#define HOLDFAST_FS_STATE_RECORD_H
+#ifndef HOLDFAST_FS_SAVED_SAVED_H
+#define HOLDFAST_FS_SAVED_SAVED_H
 
 #include "raftstore/base/buf.h"
 #include "raftstore/base/records.h"

@@ -1,6 +1,6 @@
 /* Derives inodes and their stat(2) attributes from the cluster's responses. */
-#ifndef HOLDFAST_FS_VIEW_ATTR_H
-#define HOLDFAST_FS_VIEW_ATTR_H
+#ifndef HOLDFAST_FS_ATTR_ATTR_H
+#define HOLDFAST_FS_ATTR_ATTR_H
 
 #include "fs/core/fs.h"
 #include "holdfast.pb-c.h"

@@ -1,4 +1,4 @@
-#include "fs/view/lock_report.h"
+#include "fs/attr/lock_report.h"
 
 #include "raftstore/base/protocol.h"
 #include "raftstore/base/utf8.h"
