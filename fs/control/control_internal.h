@@ -5,7 +5,7 @@
  *     status.c          files that need a query: status, sessions, members, lock reports
  *     locks.c           the `locks` subtree
  *     events.c          the `events` file
- *     control_record.c  state saved for a restarted daemon
+ *     control_saved.c  state saved for a restarted daemon
  *     metrics.c         the `metrics` file */
 #ifndef HOLDFAST_FS_CONTROL_CONTROL_INTERNAL_H
 #define HOLDFAST_FS_CONTROL_CONTROL_INTERNAL_H
@@ -60,7 +60,7 @@ struct control_text {
 
 /* An open file or directory in `.holdfast/`. */
 struct control_handle {
-    struct saved saved; /* Must be first: control_record.c casts it to the handle. */
+    struct saved saved; /* Must be first: control_saved.c casts it to the handle. */
     uint64_t number;    /* Hash key and FUSE `fh`: the `unique` ID of the opening request. */
     unsigned n_refs;    /* One for the kernel, and one for each request in flight. */
     struct control *control;
@@ -204,7 +204,7 @@ bool control_locks_stat(const struct control *c, fuse_ino_t number, struct stat 
 /* Create an inode below `.holdfast/locks`. Takes ownership of `key`. */
 struct control_view *control_view_new(struct control *c, uint64_t number, char *key);
 
-/* control_record.c */
+/* control_saved.c */
 extern const struct saved_type control_view_saved_type;
 extern const struct saved_type control_handle_saved_type;
 extern const struct saved_type control_events_saved_type;

@@ -128,10 +128,10 @@ static void status_text(struct control *c, const Hf__Status *status, struct buf 
         line_text(out, "socket", fs->socket);
     line_text(out, "host", fs->namer.host);
     line_text(out, "version", version_text());
-    line_u64(out, "pid", (uint64_t)fs->life.pid);
-    line_u64(out, "restarts", fs->life.n_restarts);
+    line_u64(out, "pid", (uint64_t)fs->mount_state.pid);
+    line_u64(out, "restarts", fs->mount_state.n_restarts);
     line_u64(out, "uptime_ms",
-             (clock_boot_ns(clock_system()) - fs->life.began_boot_ns) / NS_PER_MS);
+             (clock_boot_ns(clock_system()) - fs->mount_state.began_boot_ns) / NS_PER_MS);
     add_connection(c, &info, status, out);
     for (enum tls_part part = 0; part < TLS_PARTS; part++) {
         struct tls_validity validity = fs->tls_periods[part];

@@ -8,7 +8,7 @@
 #include "fs/config/options.h"
 #include "fs/core/grace_period.h"
 #include "fs/core/mkstemp_guard.h"
-#include "fs/core/mount_record.h"
+#include "fs/core/mount_state.h"
 #include "fs/core/owner_id.h"
 #include "fs/core/subscriptions.h"
 #include "fs/fuse/fuse_stats.h"
@@ -99,7 +99,7 @@ struct fs {
     struct saved_state saved; /* Records that survive a daemon restart. */
     /* State of the mount itself, which each daemon inherits from its predecessor after a restart or
      * upgrade. */
-    struct mount_record life;
+    struct mount_state mount_state;
     struct control *control; /* The `.holdfast` directory. */
     const char *socket;      /* Path of the socket for local clients (fs/proxy/proxy.h), or NULL. */
     char *socket_key;        /* Key that clients of that socket present; owned by the proxy. */

@@ -364,8 +364,8 @@ static void on_mount_usable(void *arg)
     if (d->fs.locks_stay_local)
         return; /* The FUSE session has exited, and on_unmounted() reports the failure. */
     memcpy(d->fs.tls_periods, tls_context_periods(d->tls), sizeof d->fs.tls_periods);
-    if (d->fs.life.device == 0)
-        mount_record_set_device(&d->fs, descriptors_device_of(d->config->dir));
+    if (d->fs.mount_state.device == 0)
+        mount_state_set_device(&d->fs, descriptors_device_of(d->config->dir));
     check_grace(d);
     if (proxy.listen_fd >= 0)
         d->proxy = proxy_open(&d->fs, &proxy);
@@ -376,7 +376,7 @@ static void on_mount_usable(void *arg)
     d->channel.heartbeat = &d->heartbeat;
     if (is_restarted(d))
         LOG_INFO("mount resumed", "dir=%s restarts=%u", log_quote(bytes_str(d->config->dir)),
-                 d->fs.life.n_restarts);
+                 d->fs.mount_state.n_restarts);
     else
         LOG_INFO("mounted", "source=%s dir=%s", log_quote(bytes_str(d->config->options->source)),
                  log_quote(bytes_str(d->config->dir)));

@@ -167,7 +167,7 @@ static void process(struct fuse_channel *c, struct bytes message)
     struct active_request outer = enter(head);
     if (is_init) {
         c->fs->init_unique = head->unique;
-        mount_record_set_init(c->fs, message);
+        mount_state_set_init(c->fs, message);
     }
     if (head->opcode != FUSE_GETATTR)
         own_lookup_forget(c->fs, head->pid,
@@ -554,7 +554,7 @@ int fuse_channel_adopt(struct fuse_channel *c,
     if (r < 0)
         return r;
     c->greeting = true;
-    dispatch(c, buf_bytes(&fs->life.init));
+    dispatch(c, buf_bytes(&fs->mount_state.init));
     c->greeting = false;
     fs->on_init(fs->arg);
     return 0;

@@ -119,7 +119,7 @@ void fs_init(struct fs *fs,
     fs->dir_refresh = dir_refresh_new(fs);
     fs->inotify_state = inotify_new(fs);
     fs->inotify_thread = inotify_thread_new(loop, dir, inotify_on_done, fs);
-    mount_record_begin(fs);
+    mount_state_begin(fs);
     leases_init(&fs->leases, loop, &fs->saved, fs->processes, on_holder_gone, fs);
     fs->leases.on_lost = on_lease_lost;
     fs->leases.on_ended = on_lease_ended;
@@ -176,7 +176,7 @@ void fs_deinit(struct fs *fs)
     user_names_free(fs->user_names);
     control_free(fs->control);
     fuse_stats_deinit(&fs->stats);
-    mount_record_deinit(fs);
+    mount_state_deinit(fs);
     saved_deinit(&fs->saved);
 }
 
@@ -236,7 +236,7 @@ void fs_on_session(struct fs *fs, enum client_session_event event)
 {
     if (event == CLIENT_SESSION_OPENED && !fs->had_session) {
         fs->had_session = true;
-        saved_changed(&fs->saved, &fs->life.saved);
+        saved_changed(&fs->saved, &fs->mount_state.saved);
     }
     if (event == CLIENT_SESSION_LOST || event == CLIENT_SESSION_ENDED)
         fs->lost_pending_commands = true;

@@ -21,7 +21,7 @@ enum poll_reading {
 };
 
 struct handle {
-    struct saved saved; /* Must be first: handle_record.c casts it to the handle. */
+    struct saved saved; /* Must be first: handle_saved.c casts it to the handle. */
     uint64_t number;    /* Hash key and FUSE `fh`: the `unique` ID of the opening request. */
     unsigned n_refs;
     struct fs *fs;
@@ -124,6 +124,6 @@ static inline struct lease *handle_lease(const struct handle *h)
 /* Restore the previous daemon's handles. Restore inodes and leases first. Return: 0. */
 int handles_restore(struct fs *fs);
 
-extern const struct saved_type handle_saved_type; /* Defined in handle_record.c. */
+extern const struct saved_type handle_saved_type; /* Defined in handle_saved.c. */
 
 #endif

@@ -4,7 +4,7 @@
 #include "fs/compat/core/features.h"
 #include "fs/compat/flock/lease_adoption.h"
 #include "fs/flock/lock_owner_ranges.h"
-#include "fs/flock/lock_owner_record.h"
+#include "fs/flock/lock_owner_saved.h"
 #include "fs/flock/owner_index.h"
 #include "fs/fuse/reply.h"
 #include "raftstore/base/buf.h"

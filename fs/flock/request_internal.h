@@ -8,7 +8,7 @@
  *     rollback.c           undoing grants that no caller receives
  *     release.c            asynchronous releases
  *     holder_probe.c       responses to the leader's holder probes
- *     request_record.c     restoring requests after a daemon restart */
+ *     request_saved.c     restoring requests after a daemon restart */
 #ifndef HOLDFAST_FS_FLOCK_REQUEST_INTERNAL_H
 #define HOLDFAST_FS_FLOCK_REQUEST_INTERNAL_H
 
@@ -235,7 +235,7 @@ void flock_send_release(const struct lock_owner *l, uint64_t start, uint64_t end
  * that the other owner still has. */
 void flock_uncover(struct lock_owner *l);
 
-/* ---- request_record.c ---- */
+/* ---- request_saved.c ---- */
 
 /* How a restored request continues. The values are stored, and must never change. */
 enum saved_step {

@@ -73,7 +73,7 @@ void fuse_request_init(struct fuse_request *r,
         r->fs->replayed_unique = r->fs->newest_unique;
     /* The previous daemon may have run the request in a session that no longer has its result. */
     if (r->fs->pending_commands != NULL && r->fs->lost_pending_commands)
-        mount_record_note_loss(r->fs);
+        mount_state_note_loss(r->fs);
     fuse_req_interrupt_func(request, on_fuse_interrupt, r);
 }
 
@@ -92,7 +92,7 @@ void fuse_request_uncommit(struct fuse_request *r, uint64_t grace_ms)
 
 bool fuse_request_saw_loss(const struct fuse_request *r)
 {
-    return r->unique <= r->fs->life.loss_unique;
+    return r->unique <= r->fs->mount_state.loss_unique;
 }
 
 bool fuse_request_waiting(const struct fuse_request *r)

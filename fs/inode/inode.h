@@ -308,7 +308,7 @@ int inodes_restore(struct fs *fs);
  * inodes. */
 void inodes_restored(struct fs *fs);
 
-/* Add an inode to the hash tables.  Exported for inode_record.c. */
+/* Add an inode to the hash tables.  Exported for inode_saved.c. */
 void inode_insert(struct inode_table *t, struct inode *i, bool by_path);
 extern const struct saved_type inode_saved_type;
 

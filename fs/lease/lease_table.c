@@ -1,7 +1,7 @@
 #include "fs/lease/lease_table.h"
 
 #include "fs/lease/auto_renew.h"
-#include "fs/lease/lease_record.h"
+#include "fs/lease/lease_saved.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/protocol.h"
 

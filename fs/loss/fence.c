@@ -172,7 +172,7 @@ void fence_note_loss(const struct lock_owner *l, struct process_id holder)
     struct fence_state *s = fs->fences;
     if (fs->current.unique > fs->newest_unique) /* The rate limit may be delaying that request. */
         fs->newest_unique = fs->current.unique;
-    mount_record_note_loss(fs);
+    mount_state_note_loss(fs);
     if (s->loss_ms != uv_now(fs->loop))
         s->loss_budget = TURN_STEPS;
     /* A session loses many locks at once, for which one search of /proc per holder is enough. */
@@ -308,7 +308,7 @@ static struct lock_owner *next_lost(const struct fs *fs, const struct lock_owner
 
 void fence_restored(struct fs *fs)
 {
-    fs->fences->forgotten_unique = fs->life.loss_unique;
+    fs->fences->forgotten_unique = fs->mount_state.loss_unique;
     for (const struct lock_owner *l = next_lost(fs, NULL); l != NULL; l = next_lost(fs, l))
         fence_note_loss(l, successors_first_alive(fs->processes, l->successors, l->n_successors));
 }

@@ -90,7 +90,7 @@ static bool signal_job(struct job_signal *s, struct lock_job *job, struct handle
     if (h != NULL && !h->closed && !h->awaits_job) {
         job->heirs = &h->heirs;
         job->file = (struct file_identity){
-            s->fs->life.device,
+            s->fs->mount_state.device,
             {inode_st_ino(h->inode), h->opened_ino, inode_public_number(h->inode->number)}};
         job->has_other_opens = h->inode->n_open > 1 || h->lease != NULL;
         if (h->heirs.is_incomplete)
@@ -139,7 +139,7 @@ bool job_signal_lease(struct job_signal *s, const struct lease *h)
 void job_signal_end(struct job_signal *s)
 {
     if (s->search.signal != 0 && s->search.n_jobs > 0)
-        mount_record_note_signals(s->fs);
+        mount_state_note_signals(s->fs);
     job_search_end(&s->search);
 }
 

@@ -422,7 +422,7 @@ static bool proxy_legacy_admits(const struct proxy_connection *l, const Hf__Clie
 {
     static const char agent[] = "holdfast/0.2.";
     if (hello->relay_key[0] != '\0' || strncmp(hello->agent, agent, strlen(agent)) != 0 ||
-        l->proxy->fs->life.n_restarts == 0)
+        l->proxy->fs->mount_state.n_restarts == 0)
         return false;
     /* Root can read the socket's key if it is in the mount's namespace.  Any other user must have
      * known the key if it opened a session through an earlier daemon. */

@@ -182,12 +182,13 @@ struct proxy *proxy_open(struct fs *fs, const struct proxy_config *config)
     }
     (void)uv_prepare_start(&r->prepare, on_prepare);
     (void)uv_timer_start(&r->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
-    if (fs->life.socket_key[0] == '\0') { /* After a restart, clients keep using the saved key. */
-        (void)snprintf(fs->life.socket_key, sizeof fs->life.socket_key, "%016" PRIx64 "%016" PRIx64,
-                       random_system(), random_system());
-        saved_changed(&fs->saved, &fs->life.saved);
+    if (fs->mount_state.socket_key[0] ==
+        '\0') { /* After a restart, clients keep using the saved key. */
+        (void)snprintf(fs->mount_state.socket_key, sizeof fs->mount_state.socket_key,
+                       "%016" PRIx64 "%016" PRIx64, random_system(), random_system());
+        saved_changed(&fs->saved, &fs->mount_state.saved);
     }
-    fs->socket_key = xstrdup(fs->life.socket_key);
+    fs->socket_key = xstrdup(fs->mount_state.socket_key);
     proxy_sessions_restore(r);
     return r;
 }

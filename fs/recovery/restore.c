@@ -20,10 +20,10 @@ void fs_save(struct fs *fs)
 {
     if (fs->saved.records == NULL)
         return;
-    mount_record_check(fs);
+    mount_state_check(fs);
     saved_write(&fs->saved);
-    if (!records_ok(fs->saved.records) && !fs->life.forgotten) {
-        fs->life.forgotten = true;
+    if (!records_ok(fs->saved.records) && !fs->mount_state.forgotten) {
+        fs->mount_state.forgotten = true;
         LOG_ERROR(
             "cannot save the mount's state: out of memory; the mount will end with its daemon, "
             "because a daemon cannot be restarted without that state",
@@ -36,9 +36,9 @@ int fs_restore(struct fs *fs)
     /* Order matters: each step may reference objects that earlier steps restore, and
      * `.holdfast/events` must exist before lost locks are reported there. */
     static int (*const parts[])(struct fs *fs) = {
-        mount_record_restore, request_progress_restore, grace_restore,          control_restore,
-        inodes_restore,       leases_restore,           handles_restore,        dir_handles_restore,
-        lockers_restore,      inotify_restore,          detached_calls_restore,
+        mount_state_restore, request_progress_restore, grace_restore,          control_restore,
+        inodes_restore,      leases_restore,           handles_restore,        dir_handles_restore,
+        lockers_restore,     inotify_restore,          detached_calls_restore,
     };
     int r = 0;
     for (size_t i = 0; r == 0 && i < sizeof parts / sizeof parts[0]; i++)

@@ -2,7 +2,7 @@
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/cluster/pending_commands.h"
 #include "fs/lease/auto_renew.h"
-#include "fs/lease/lease_record.h"
+#include "fs/lease/lease_saved.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/saved/saved_fields.h"
 #include "raftstore/base/log.h"

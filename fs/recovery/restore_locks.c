@@ -2,7 +2,7 @@
 #include "fs/compat/flock/lease_adoption.h"
 #include "fs/flock/lease_lock.h"
 #include "fs/flock/lock_owner_ranges.h"
-#include "fs/flock/lock_owner_record.h"
+#include "fs/flock/lock_owner_saved.h"
 #include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/recovery/restore_leases.h"

@@ -16,8 +16,8 @@ bool inotify_is_replay_request(fuse_req_t req)
     struct fs *fs = fuse_request_fs(req);
     pid_t caller = fuse_req_ctx(req)->pid;
     if (!inotify_thread_is_caller(fs->inotify_thread, caller))
-        return mount_record_had_notifier(fs, caller);
-    mount_record_set_notifier(fs, caller);
+        return mount_state_had_notifier(fs, caller);
+    mount_state_set_notifier(fs, caller);
     return true;
 }
 

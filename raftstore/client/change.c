@@ -109,7 +109,7 @@ void change_revoke(struct client *c, struct command *k, int status)
     k->names_bytes = k->confirm_bytes = 0;
     k->body_bytes = sizeof no_op;
     memcpy(k->body, no_op, sizeof no_op);
-    client_record_command(c, k);
+    client_save_command(c, k);
 }
 
 static bool may_rely_on_lock(const struct command *k)

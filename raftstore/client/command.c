@@ -167,7 +167,7 @@ void commands_enroll(struct client *c, struct command *k)
         return;
     }
     send_queue_add(c, k);
-    client_record_command(c, k);
+    client_save_command(c, k);
     /* The commands ahead in the queue may be waiting only for their own lock owners, so this one
      * may be ready to send. */
     commands_pump(c);
@@ -219,7 +219,7 @@ void commands_park_old(struct client *c)
         TAILQ_REMOVE(&all->assigned, k, link);
         TAILQ_INSERT_TAIL(&all->parked, k, link);
         k->parked = true;
-        client_record_command(c, k);
+        client_save_command(c, k);
         boot_timer_stop(&c->timers, &k->timer);
     }
 }
@@ -235,7 +235,7 @@ static void remove_command(struct client *c, struct command *k)
     all->n_wire -= counts_on_wire(k);
     bulkhead_leave(&c->bulkhead, k->class, place_of(k));
     commands_unbar_owner(c, k);
-    client_record_end(c, k);
+    client_save_end(c, k);
     all->n--;
     HASH_DELETE(hh, all->by_id, k);
     boot_timer_stop(&c->timers, &k->timer);
@@ -325,7 +325,7 @@ void commands_on_session_ended(struct client *c, uint64_t session_id)
         commands_set_state(c, k, COMMAND_UNSENT);
         k->sent_boot_ns = 0;
         send_queue_add_front(c, k);
-        client_record_command(c, k);
+        client_save_command(c, k);
         command_set_timer(c, k, UINT64_MAX);
     }
     /* Restart from the front each time, because a callback may change the lists. */

@@ -74,7 +74,7 @@ static void on_final(struct client *c, struct command *k, const Hf__Result *r)
         commands_undo_grant(c, k, r->token, r);
     if (r->token > c->commands.token_max) {
         c->commands.token_max = r->token;
-        client_record_position(c);
+        client_save_position(c);
     }
     if (k->unclaimed)
         resume_on_answer(c, k, granted ? r->token : 0);

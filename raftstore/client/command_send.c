@@ -104,7 +104,7 @@ void commands_start(struct client *c, struct command *k, uint64_t now)
     if (k->waits || k->op == LOCK_OP_WAIT)
         watch_want_session(c);
     command_send(c, k, now);
-    client_record_command(c, k);
+    client_save_command(c, k);
 }
 
 void command_poll(struct client *c, struct command *k, uint64_t now)
@@ -179,7 +179,7 @@ void commands_resubmit(struct client *c, struct command *k)
     /* Cancels have priority, so the cancel is sent before the resubmitted command. */
     commands_enroll(c, commands_new_internal(c, &command));
     send_queue_add(c, k);
-    client_record_command(c, k);
+    client_save_command(c, k);
 }
 
 void commands_on_gap(struct client *c)
@@ -217,7 +217,7 @@ void command_give_up(struct client *c, struct command *k, int status)
     k->orphan = true;
     if (!k->is_change)
         commands_bar_owner(c, k);
-    client_record_command(c, k);
+    client_save_command(c, k);
     /* Later commands wait for a revoked change, so its replacement is sent immediately. */
     command_set_timer(c, k, client_after_ms(c, k->is_change ? 0 : RETRY_TIMEOUT_MS));
     if (cb != NULL)

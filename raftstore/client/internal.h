@@ -12,7 +12,7 @@
  *     watch.c       the event subscription
  *     stats.c       counters, which metrics.c formats
  *     tracing.c     trace spans of requests
- *     record.c      writing crash-recovery records
+ *     save.c      writing crash-recovery records
  *     resume.c      resuming from those records
  *     client.c      lifecycle and event dispatch
  *
@@ -715,7 +715,7 @@ void client_trace_free(struct client_trace *t);
 const char *client_query_name(const Hf__Query *query);
 const char *client_admin_name(const Hf__Admin *admin);
 
-/* ---- record.c --------------------------------------------------------------------------- */
+/* ---- save.c --------------------------------------------------------------------------- */
 
 /* Offsets of the client's crash-recovery records. Unused without client_config.records. */
 struct client_records {
@@ -728,11 +728,11 @@ struct client_records {
 enum client_record { RECORD_SESSION = 1, RECORD_POSITION, RECORD_SUBSCRIPTION, RECORD_COMMAND };
 
 /* Update the corresponding recovery record after a state change. */
-void client_record_session(struct client *c);
-void client_record_position(struct client *c);
-void client_record_subscription(struct client *c);
-void client_record_command(struct client *c, struct command *k);
-void client_record_end(struct client *c, struct command *k);
+void client_save_session(struct client *c);
+void client_save_position(struct client *c);
+void client_save_subscription(struct client *c);
+void client_save_command(struct client *c, struct command *k);
+void client_save_end(struct client *c, struct command *k);
 
 /* ---- resume.c --------------------------------------------------------------------------- */
 

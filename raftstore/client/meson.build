@@ -43,7 +43,7 @@ client_logic_sources = files(
   'orphan.c',
   'outage_reason.c',
   'read_quorum.c',
-  'record.c',
+  'save.c',
   'request.c',
   'resume.c',
   'retry_budget.c',

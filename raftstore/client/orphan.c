@@ -65,7 +65,7 @@ void client_cancel(struct client *c, uint64_t handle)
     if (k == NULL || k->canceled || k->internal || k->orphan || k->unclaimed)
         return;
     k->canceled = true;
-    client_record_command(c, k);
+    client_save_command(c, k);
     if (k->n_unresolved == 0 && k->state != COMMAND_QUEUED)
         boot_timer_set(&c->timers, &k->timer, 0); /* Certainly not executed: complete it locally. */
     else if (k->waits)

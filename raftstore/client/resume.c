@@ -290,7 +290,7 @@ static void take_command(struct client *c, const struct found_command *found)
     if (k->unclaimed && !k->canceled)
         match_add(c, k, command);
     commands_take_over(c, k);
-    client_record_command(c, k);
+    client_save_command(c, k);
     find_target(c, k, command);
     hf__command__free_unpacked(command, NULL);
 }
@@ -483,7 +483,7 @@ static void abandon(struct client *c, struct command *k)
         change_revoke(c, k, -ETIMEDOUT);
     if (k->state == COMMAND_PAUSED)
         command_set_timer(c, k, 0);
-    client_record_command(c, k);
+    client_save_command(c, k);
     if (k->waits && k->state == COMMAND_QUEUED && !k->cancel_sent)
         /* Cancel the waiter now.  One that is not queued yet is canceled later by on_queued(). */
         commands_cancel(c, k);

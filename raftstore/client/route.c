@@ -367,7 +367,7 @@ static void on_level(struct client_peer *p, uint32_t level)
     if (level <= c->route.level)
         return;
     c->route.level = level;
-    client_record_session(c);
+    client_save_session(c);
 }
 
 /* Return true if the node belongs to a cluster that a newer one has replaced

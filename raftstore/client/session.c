@@ -26,7 +26,7 @@ uint64_t session_take_seq(struct client *c)
     struct client_session *s = &c->session;
     if (s->seq_next >= s->seq_end) {
         s->seq_end = s->seq_next + SEQ_STEP;
-        client_record_session(c);
+        client_save_session(c);
     }
     return s->seq_next++;
 }
@@ -178,7 +178,7 @@ static void on_watch(struct boot_timer *t)
         return;
     if (now >= s->deadline_boot_ns) {
         s->lost = s->loss_reported = s->jeopardy = true;
-        client_record_session(c);
+        client_save_session(c);
         notify_session(c, CLIENT_SESSION_LOST);
         if (s->over)
             session_on_ended(c, s->id);
@@ -253,7 +253,7 @@ on_opened(struct client *c, const struct client_peer *p, uint64_t sent_ns, const
     acknowledge(c, sent_ns, r);
     boot_timer_set(&c->timers, &s->keepalive, sent_ns + s->granted_ttl_ms * NS_PER_MS / 3);
     watch_from(c);
-    client_record_session(c);
+    client_save_session(c);
     watch_on_session_opened(c, r->index);
     if (c->closing && s->first.session_number != 0) { /* See session_close(). */
         (void)session_close(c);
@@ -282,7 +282,7 @@ static void on_kept(struct client *c, uint64_t sent_ns, const Hf__Result *r)
     else if (was_in_jeopardy)
         notify_session(c, CLIENT_SESSION_SAFE);
     s->loss_reported = false;
-    client_record_session(c);
+    client_save_session(c);
     watch_update(c); /* Retry a refused subscription. */
     commands_on_session_kept(c);
 }
@@ -393,7 +393,7 @@ void session_on_ended(struct client *c, uint64_t id)
     s->ends_early = client_session_live(c);
     s->id = 0;
     s->ending_id = id;
-    client_record_session(c);
+    client_save_session(c);
     forget_frames(s);
     s->state = SESSION_NONE;
     s->deadline_boot_ns = s->acked_boot_ns = 0;
@@ -403,7 +403,7 @@ void session_on_ended(struct client *c, uint64_t id)
     notify_session(c, CLIENT_SESSION_ENDED);
     commands_on_session_ended(c, id);
     s->ending_id = 0;
-    client_record_session(c);
+    client_save_session(c);
 }
 
 void session_on_primary(struct client *c)
@@ -489,7 +489,7 @@ bool session_close(struct client *c)
     if (s->state == SESSION_CLOSING) /* client_release_session() may still await its response. */
         return s->released != NULL;
     s->state = SESSION_CLOSING;
-    client_record_session(c);
+    client_save_session(c);
     session_stop(c);
     forget_frames(s);
     send_close(c);

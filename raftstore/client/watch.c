@@ -71,7 +71,7 @@ static void mark_delivered(struct client *c)
         return;
     w->delivered_index = w->index;
     w->n_delivered_at_index = w->n_at_index;
-    client_record_position(c);
+    client_save_position(c);
 }
 
 static void subscription_free(struct subscription *s)
@@ -186,7 +186,7 @@ static void give_up_position(struct client *c)
     w->acked_serial = 0;
     w->index = w->n_at_index = w->skip = w->stamp_ns = 0;
     w->gap_pending = true;
-    client_record_subscription(c);
+    client_save_subscription(c);
     mark_delivered(c);
 }
 
@@ -274,7 +274,7 @@ bool watch_on_reply(struct client *c, uint64_t id, const Hf__SubscribeReply *r)
         if (c->config.on_watch != NULL && !c->stopped)
             c->config.on_watch(c->config.arg, w->notified_version, w->index);
     }
-    client_record_subscription(c);
+    client_save_subscription(c);
     mark_delivered(c);
     if (s->resumes && !gap)
         check_log(c);

@@ -21,7 +21,7 @@ static void process(struct mount *m, struct bytes bytes)
     struct message message;
     memcpy(&message, bytes.data, sizeof message);
     if (message.head.opcode == FUSE_INIT)
-        mount_record_set_init(&m->daemon->fs, bytes);
+        mount_state_set_init(&m->daemon->fs, bytes);
     libfuse_process(&m->kernel, &message);
     inflight_done(m->kernel.inflight);
     mount_check_descriptors(m);
@@ -163,7 +163,7 @@ static void on_session(void *arg, enum client_session_event event)
     if (m->daemon->client == NULL)
         return;
     /* A supervisor does not replace a daemon that has not completed the mount. */
-    if (m->daemon->had_session && m->daemon->fs.life.init.size > 0 &&
+    if (m->daemon->had_session && m->daemon->fs.mount_state.init.size > 0 &&
         world_chance(m->site.world, 300))
         keeper_plan(m, STEPS_MAX); /* Kill it while lost locks are being reported. */
     if (event == CLIENT_SESSION_OPENED && m->daemon->had_session)

@@ -45,9 +45,9 @@ unit_tests = {
     'objects': mount_holdfast.extract_objects(
       'file/handle.c',
       'file/referent.c',
-      'file/handle_record.c',
+      'file/handle_saved.c',
       'inode/inode.c',
-      'inode/inode_record.c',
+      'inode/inode_saved.c',
       'inode/cached_size.c',
       'inode/report_snapshot.c',
     ),
@@ -62,7 +62,7 @@ unit_tests = {
   },
   'fs_inode': {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
-    'objects': mount_holdfast.extract_objects('inode/inode.c', 'inode/inode_record.c'),
+    'objects': mount_holdfast.extract_objects('inode/inode.c', 'inode/inode_saved.c'),
   },
   'fs_reply_replay': {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],

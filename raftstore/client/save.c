@@ -26,7 +26,7 @@ put(struct client *c, uint64_t *place, enum client_record kind, const ProtobufCM
     records_put(c->config.records, place, kind, buf_bytes(packed));
 }
 
-void client_record_session(struct client *c)
+void client_save_session(struct client *c)
 {
     const struct client_session *s = &c->session;
     Resume__Session m = RESUME__SESSION__INIT;
@@ -48,7 +48,7 @@ void client_record_session(struct client *c)
     put(c, &c->records.session, RECORD_SESSION, &m.base);
 }
 
-void client_record_position(struct client *c)
+void client_save_position(struct client *c)
 {
     uint8_t packed[3 * FIELD_BYTES_MAX];
     if (records_of(c) == NULL)
@@ -59,7 +59,7 @@ void client_record_position(struct client *c)
     records_put(c->config.records, &c->records.position, RECORD_POSITION, bytes_of(packed, n));
 }
 
-void client_record_subscription(struct client *c)
+void client_save_subscription(struct client *c)
 {
     const struct subscription *s = c->watch.acked;
     Resume__Subscription m = RESUME__SUBSCRIPTION__INIT;
@@ -87,12 +87,12 @@ static bool is_needed(const struct command *k)
     return k->sent_boot_ns != 0 || k->class == CLIENT_UPKEEP || k->internal || k->orphan;
 }
 
-void client_record_command(struct client *c, struct command *k)
+void client_save_command(struct client *c, struct command *k)
 {
     if (records_of(c) == NULL)
         return;
     if (!is_needed(k)) {
-        client_record_end(c, k);
+        client_save_end(c, k);
         return;
     }
     struct buf *packed = &c->packed;
@@ -120,7 +120,7 @@ void client_record_command(struct client *c, struct command *k)
     records_put(c->config.records, &k->record, RECORD_COMMAND, bytes_of(p, n));
 }
 
-void client_record_end(struct client *c, struct command *k)
+void client_save_end(struct client *c, struct command *k)
 {
     if (records_of(c) != NULL)
         records_remove(c->config.records, &k->record);

@@ -1,6 +1,6 @@
 /* Saves the owners of flock and fcntl locks (fs/saved/saved.h) for a restarted daemon. */
-#ifndef HOLDFAST_FS_FLOCK_LOCK_OWNER_RECORD_H
-#define HOLDFAST_FS_FLOCK_LOCK_OWNER_RECORD_H
+#ifndef HOLDFAST_FS_FLOCK_LOCK_OWNER_SAVED_H
+#define HOLDFAST_FS_FLOCK_LOCK_OWNER_SAVED_H
 
 #include "fs/flock/lock_owner.h"
 

@@ -1,4 +1,4 @@
-#include "fs/flock/lock_owner_record.h"
+#include "fs/flock/lock_owner_saved.h"
 
 #include "fs/flock/lock_owner_ranges.h"
 #include "fs/flock/request_internal.h"

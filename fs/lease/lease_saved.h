@@ -1,6 +1,6 @@
 /* Serializes leases into the records that survive a daemon restart (fs/saved/saved.h). */
-#ifndef HOLDFAST_FS_LEASE_LEASE_RECORD_H
-#define HOLDFAST_FS_LEASE_LEASE_RECORD_H
+#ifndef HOLDFAST_FS_LEASE_LEASE_SAVED_H
+#define HOLDFAST_FS_LEASE_LEASE_SAVED_H
 
 #include "fs/lease/lease_table.h"
 

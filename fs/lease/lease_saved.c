@@ -1,4 +1,4 @@
-#include "fs/lease/lease_record.h"
+#include "fs/lease/lease_saved.h"
 
 #include "fs/lease/auto_renew.h"
 #include "fs/saved/saved_fields.h"

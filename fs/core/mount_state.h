@@ -1,6 +1,6 @@
 /* Mount state shared by successive daemons, saved in the SAVED_MOUNT record. */
-#ifndef HOLDFAST_FS_CORE_MOUNT_RECORD_H
-#define HOLDFAST_FS_CORE_MOUNT_RECORD_H
+#ifndef HOLDFAST_FS_CORE_MOUNT_STATE_H
+#define HOLDFAST_FS_CORE_MOUNT_STATE_H
 
 #include "fs/saved/saved.h"
 
@@ -12,11 +12,11 @@ struct fs;
 
 /* Counters whose values must never repeat.  The record stores a value ahead of each counter, so
  * that it rarely needs to be rewritten. */
-enum life_counter { MOUNT_RECORD_LOCKERS, MOUNT_RECORD_FREE_LOCKS, MOUNT_RECORD_COUNTERS };
+enum mount_counter { MOUNT_STATE_LOCKERS, MOUNT_STATE_FREE_LOCKS, MOUNT_STATE_COUNTERS };
 
-#define MOUNT_RECORD_NOTIFIERS 8u
+#define MOUNT_STATE_NOTIFIERS 8u
 
-struct mount_record {
+struct mount_state {
     struct saved saved;
     const struct fs *fs;
     uint64_t began_boot_ns; /* When the file system was mounted. */
@@ -29,43 +29,43 @@ struct mount_record {
     char socket_key[33];
     struct buf init; /* The FUSE_INIT request; empty until it arrives. */
     /* IDs of the daemons' inotify threads (fs/watch/inotify_thread.h), newest first. */
-    uint32_t notifiers[MOUNT_RECORD_NOTIFIERS];
+    uint32_t notifiers[MOUNT_STATE_NOTIFIERS];
     struct {
         uint64_t *now;  /* The live counter. */
         uint64_t ahead; /* Saved upper bound, at which a restarted daemon continues. */
-    } counters[MOUNT_RECORD_COUNTERS];
+    } counters[MOUNT_STATE_COUNTERS];
     uint64_t device;                /* st_dev of the mount; 0 if unknown. */
     struct signaled_list *signaled; /* Owned; may be NULL. */
 };
 
 /* Initialize the record with the values for a new mount. */
-void mount_record_begin(struct fs *fs);
-void mount_record_deinit(struct fs *fs);
+void mount_state_begin(struct fs *fs);
+void mount_state_deinit(struct fs *fs);
 
 /* Load the record in a restarted daemon.
  * Return: 0, or -EBADMSG if the record is missing, duplicated or corrupt. */
-int mount_record_restore(struct fs *fs);
+int mount_state_restore(struct fs *fs);
 
 /* Raise the saved upper bound of each ID counter that has reached its bound, so that a restarted
  * daemon never reuses an ID. Call before saved_write(). */
-void mount_record_check(struct fs *fs);
+void mount_state_check(struct fs *fs);
 
-/* mount_record_set_notifier() records the ID of this daemon's inotify thread, which is cheap if it
- * is unchanged. mount_record_had_notifier() returns whether a thread is the inotify thread of a
+/* mount_state_set_notifier() records the ID of this daemon's inotify thread, which is cheap if it
+ * is unchanged. mount_state_had_notifier() returns whether a thread is the inotify thread of a
  * dead daemon, still blocked in a request to the mount. Such a request only served to generate an
  * inotify event, and must not be executed. */
-void mount_record_set_notifier(struct fs *fs, pid_t thread_id);
-bool mount_record_had_notifier(const struct fs *fs, pid_t thread_id);
+void mount_state_set_notifier(struct fs *fs, pid_t thread_id);
+bool mount_state_had_notifier(const struct fs *fs, pid_t thread_id);
 
 /* Record that a lock was lost during the FUSE requests that are in progress. */
-void mount_record_note_loss(struct fs *fs);
+void mount_state_note_loss(struct fs *fs);
 
 /* Save the list of fs/sys/signaled.h. */
-void mount_record_note_signals(struct fs *fs);
+void mount_state_note_signals(struct fs *fs);
 
-void mount_record_set_device(struct fs *fs, uint64_t device);
+void mount_state_set_device(struct fs *fs, uint64_t device);
 
 /* Save the FUSE_INIT request, which a restarted daemon replays to libfuse. */
-void mount_record_set_init(struct fs *fs, struct bytes message);
+void mount_state_set_init(struct fs *fs, struct bytes message);
 
 #endif
