@@ -26,7 +26,7 @@ static void pack_view(const struct saved *s, struct buf *out)
     Saved__ControlView m = SAVED__CONTROL_VIEW__INIT;
     m.number = v->number;
     m.key = pack_binary(bytes_str(v->key));
-    m.lookups = v->n_lookups;
+    m.n_lookups = v->n_lookups;
     m.file = v->attr.st_ino;
     m.mode = v->attr.st_mode;
     m.uid = v->attr.st_uid;
@@ -51,7 +51,7 @@ static void pack_handle(const struct saved *s, struct buf *out)
     m.mid_line = h->reader.mid_line;
     m.gap = pack_binary(buf_bytes(&h->reader.gap));
     m.gap_at = h->reader.gap_at;
-    m.poll = h->poll_number;
+    m.poll_number = h->poll_number;
     m.node = h->node;
     if (control_handle_saves_text(h) && h->snapshot->text.size <= TEXT_BYTES_MAX - m.text.len)
         m.snapshot = pack_binary(report_snapshot_text(h->snapshot));
@@ -89,7 +89,7 @@ static bool take_view(void *arg, const ProtobufCMessage *message, uint64_t place
         return false;
     struct control_view *v = control_view_new(c, m->number, pack_text(m->key));
     v->saved.place = place;
-    v->n_lookups = m->lookups;
+    v->n_lookups = m->n_lookups;
     /* Version 0.2.0 saved a 64-bit inode number. Its low bits are the same as those of today's
      * shorter number, so both convert in the same way. */
     ino_t ino = S_ISDIR(m->mode) ? CONTROL_INO_DIRECTORY(m->file) : CONTROL_INO_REPORT(m->file);
@@ -125,7 +125,7 @@ static bool take_handle(void *arg, const ProtobufCMessage *message, uint64_t pla
     h->reader.mid_line = m->mid_line;
     buf_add(&h->reader.gap, m->gap.data, m->gap.len);
     h->reader.gap_at = m->gap_at;
-    h->poll_number = m->poll;
+    h->poll_number = m->poll_number;
     h->node = m->node;
     struct report_snapshot *snapshot = control_snapshot(c, h->node);
     if (snapshot != NULL && m->snapshot.len > 0) {

@@ -26,10 +26,10 @@ static void pack(const struct saved *s, struct buf *out)
     Saved__Mount m = SAVED__MOUNT__INIT;
     m.version = (char *)(uintptr_t)version_text();
     m.began_boot_ns = state->began_boot_ns;
-    m.restarts = state->n_restarts;
+    m.n_restarts = state->n_restarts;
     m.init = pack_binary(buf_bytes(&state->init));
     m.nonce = state->fs->namer.nonce;
-    m.lockers = state->counters[MOUNT_STATE_LOCKERS].ahead;
+    m.lock_owners = state->counters[MOUNT_STATE_LOCK_OWNERS].ahead;
     m.free_locks = state->counters[MOUNT_STATE_FREE_LOCKS].ahead;
     m.had_session = state->fs->had_session;
     m.loss_unique = state->loss_unique;
@@ -52,7 +52,7 @@ void mount_state_begin(struct fs *fs)
 {
     fs->mount_state = (struct mount_state){
         .fs = fs, .began_boot_ns = clock_boot_ns(clock_system()), .pid = getppid()};
-    fs->mount_state.counters[MOUNT_STATE_LOCKERS].now = &fs->n_lock_owners_made;
+    fs->mount_state.counters[MOUNT_STATE_LOCK_OWNERS].now = &fs->n_lock_owners_made;
     fs->mount_state.counters[MOUNT_STATE_FREE_LOCKS].now = &fs->inodes.n_free_made;
     saved_begin(&fs->saved, &fs->mount_state.saved, &type, 0);
 }
@@ -130,11 +130,11 @@ static void set(struct fs *fs, uint64_t place, const Saved__Mount *m)
 {
     struct mount_state *state = &fs->mount_state;
     state->began_boot_ns = m->began_boot_ns;
-    state->n_restarts = m->restarts + 1;
+    state->n_restarts = m->n_restarts + 1;
     state->loss_unique = fs->newest_unique = m->loss_unique;
     buf_add(&state->init, m->init.data, m->init.len);
     fs->namer.nonce = m->nonce;
-    fs->n_lock_owners_made = m->lockers;
+    fs->n_lock_owners_made = m->lock_owners;
     fs->inodes.n_free_made = m->free_locks;
     fs->had_session = m->had_session;
     (void)snprintf(state->socket_key, sizeof state->socket_key, "%s", m->socket_key);

@@ -12,7 +12,7 @@ struct fs;
 
 /* Counters whose values must never repeat.  The record stores a value ahead of each counter, so
  * that it rarely needs to be rewritten. */
-enum mount_counter { MOUNT_STATE_LOCKERS, MOUNT_STATE_FREE_LOCKS, MOUNT_STATE_COUNTERS };
+enum mount_counter { MOUNT_STATE_LOCK_OWNERS, MOUNT_STATE_FREE_LOCKS, MOUNT_STATE_COUNTERS };
 
 #define MOUNT_STATE_NOTIFIERS 8u
 

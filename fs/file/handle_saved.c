@@ -18,7 +18,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.converts = referent_is(h, REFERENT_CONVERTING);
     m.of_file = h->referent.scope == SCOPE_FILE;
     m.credentials = pack_binary(buf_bytes(&h->credentials));
-    m.creator = h->is_creator;
+    m.is_creator = h->is_creator;
     m.unlinked = referent_is_removed(h);
     m.released = referent_is(h, REFERENT_RELEASED);
     m.granted = h->granted;
@@ -44,7 +44,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.opened_ino = h->opened_ino;
     m.kill_boot_ns = h->kill_boot_ns;
     m.kill_uid = h->kill_uid;
-    m.poll = h->poll_number;
+    m.poll_number = h->poll_number;
     m.has_news = h->has_news;
     m.news_index = h->news_index;
     m.wanted = h->wanted;
@@ -77,7 +77,7 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     h->was_locked = m->was_locked;
     h->lost = m->lost || (m->lease != 0 && lease == NULL); /* A missing lease counts as lost. */
     buf_add(&h->credentials, m->credentials.data, m->credentials.len);
-    h->is_creator = m->creator;
+    h->is_creator = m->is_creator;
     h->granted = m->granted;
     if (m->has_ownership)
         h->ownership = (struct ownership){m->uid, m->gid, m->perm};
@@ -99,7 +99,7 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     h->opened_ino = m->opened_ino;
     h->kill_boot_ns = m->kill_boot_ns;
     h->kill_uid = m->kill_uid;
-    h->poll_number = m->poll;
+    h->poll_number = m->poll_number;
     h->has_news = m->has_news;
     h->news_index = m->news_index;
     h->wanted = m->wanted;

@@ -16,9 +16,9 @@ static bool is_inline(const struct lock_owner *l)
 static void put_record(const struct lock_owner *l, struct byte_range *r)
 {
     struct saved_state *saved = &l->file->fs->saved;
-    Saved__LockerRange m = SAVED__LOCKER_RANGE__INIT;
+    Saved__LockOwnerRange m = SAVED__LOCK_OWNER_RANGE__INIT;
     Saved__Range range = saved_range(r->start, r->end, r->mode);
-    m.locker = l->number;
+    m.lock_owner = l->number;
     m.range = &range;
     saved->packed.size = 0;
     pack_add(&saved->packed, &m.base);
@@ -61,7 +61,7 @@ void lock_owner_ranges_set(struct lock_owner *l, uint64_t start, uint64_t end, e
 
 void lock_owner_ranges_fill(const struct lock_owner *l,
                             struct inline_ranges *memory,
-                            Saved__Locker *out)
+                            Saved__LockOwner *out)
 {
     if (!is_inline(l)) {
         out->range_records = l->ranges.n;
@@ -107,15 +107,15 @@ int range_records_load(struct fs *fs, struct range_records *ret)
     while (records_next(fs->saved.records, r.place, &r)) {
         if (r.kind != SAVED_RANGE)
             continue;
-        const Saved__LockerRange *m = (const Saved__LockerRange *)pack_parse(
-            &arena, &saved__locker_range__descriptor, r.content);
+        const Saved__LockOwnerRange *m = (const Saved__LockOwnerRange *)pack_parse(
+            &arena, &saved__lock_owner_range__descriptor, r.content);
         if (m == NULL || m->range == NULL) {
             error = -EBADMSG;
             break;
         }
         ARRAY_RESERVE(ret->list, ret->n, n_alloc);
         ret->list[ret->n++] = (struct range_record){
-            m->locker, m->range->start, m->range->end_inverted, r.place, m->range->mode};
+            m->lock_owner, m->range->start, m->range->end_inverted, r.place, m->range->mode};
         arena_reset(&arena);
     }
     arena_deinit(&arena);
@@ -152,7 +152,7 @@ restore_range(struct lock_owner *l, uint64_t start, uint64_t end_inverted, uint3
 }
 
 int lock_owner_ranges_restore(struct lock_owner *l,
-                              const Saved__Locker *m,
+                              const Saved__LockOwner *m,
                               struct range_records *all)
 {
     size_t first = lower_bound(all, l->number), end = lower_bound(all, l->number + 1);

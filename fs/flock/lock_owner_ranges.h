@@ -26,7 +26,7 @@ void lock_owner_ranges_set(struct lock_owner *l,
                            uint64_t end,
                            enum range_mode mode);
 
-/* Storage for the ranges in a lock owner's saved record (Saved__Locker), which points into this
+/* Storage for the ranges in a lock owner's saved record (Saved__LockOwner), which points into this
  * struct after lock_owner_ranges_fill(). */
 struct inline_ranges {
     Saved__Range ranges[LOCK_OWNER_RANGES_INLINE_MAX];
@@ -35,7 +35,7 @@ struct inline_ranges {
 
 void lock_owner_ranges_fill(const struct lock_owner *l,
                             struct inline_ranges *memory,
-                            Saved__Locker *out);
+                            Saved__LockOwner *out);
 
 /* The byte ranges that the previous daemon saved as separate records, sorted by lock owner and
  * offset. */
@@ -53,7 +53,7 @@ int range_records_load(struct fs *fs, struct range_records *ret);
  *
  * Return: 0; -EBADMSG if ranges are missing, overlap or are invalid. */
 int lock_owner_ranges_restore(struct lock_owner *l,
-                              const Saved__Locker *m,
+                              const Saved__LockOwner *m,
                               struct range_records *all);
 
 static inline Saved__Range saved_range(uint64_t start, uint64_t end, enum range_mode mode)

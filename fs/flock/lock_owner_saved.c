@@ -83,7 +83,7 @@ static void pack(const struct saved *s, struct buf *out)
 {
     const struct lock_owner *l = (const struct lock_owner *)s;
     struct inline_ranges ranges;
-    Saved__Locker m = SAVED__LOCKER__INIT;
+    Saved__LockOwner m = SAVED__LOCK_OWNER__INIT;
     Saved__Process process = saved_process(l->process);
     struct saved_successors successors;
     Saved__Origin origin = saved_origin(l->origin);
@@ -101,7 +101,7 @@ static void pack(const struct saved *s, struct buf *out)
     lock_owner_ranges_fill(l, &ranges, &m);
     m.token = l->token;
     m.adopted = l->adopted != NULL ? l->adopted->token : 0;
-    m.leans = l->covered_by != NULL ? l->covered_by->number : 0;
+    m.covered_by = l->covered_by != NULL ? l->covered_by->number : 0;
     m.replaces_lease = l->replacement != REPLACEMENT_NONE && l->ranges.n > 0;
     m.of_file = l->scope != SCOPE_FILE_OR_NAME;
     m.by_path = l->by_path;
@@ -109,16 +109,16 @@ static void pack(const struct saved *s, struct buf *out)
     m.used = l->used;
     m.n_used = l->n_used;
     m.lost = l->lost;
-    m.dismissed = l->notice == NOTICE_DISMISSED;
-    m.told = l->notice != NOTICE_NONE;
+    m.notice_dismissed = l->notice == NOTICE_DISMISSED;
+    m.notice_reported = l->notice != NOTICE_NONE;
     m.agent = l->agent;
     m.uid = l->uid;
     m.process = &process;
     m.origin = &origin;
     saved_successors_fill(&successors, l->successors, l->n_successors);
-    m.heir_pids = successors.pids;
-    m.heir_starts = successors.starts;
-    m.n_heir_pids = m.n_heir_starts = l->n_successors;
+    m.successor_pids = successors.pids;
+    m.successor_starts = successors.starts;
+    m.n_successor_pids = m.n_successor_starts = l->n_successors;
     if (orphans != NULL) {
         m.orphans = orphans->list;
         m.n_orphans = orphans->n;
@@ -127,4 +127,4 @@ static void pack(const struct saved *s, struct buf *out)
     free_orphans(orphans);
 }
 
-const struct saved_type lock_owner_saved_type = {.kind = SAVED_LOCKER, .pack = pack};
+const struct saved_type lock_owner_saved_type = {.kind = SAVED_LOCK_OWNER, .pack = pack};

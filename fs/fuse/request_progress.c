@@ -17,7 +17,7 @@ struct request_progress {
 static void pack(const struct saved *s, struct buf *out)
 {
     const struct request_progress *h = (const struct request_progress *)s;
-    Saved__HalfDone m = SAVED__HALF_DONE__INIT;
+    Saved__RequestProgress m = SAVED__REQUEST_PROGRESS__INIT;
     m.unique = h->unique;
     m.what = h->what;
     pack_add(out, &m.base);
@@ -83,7 +83,7 @@ void request_progress_free(struct fs *fs)
 static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
 {
     struct fs *fs = arg;
-    const Saved__HalfDone *m = (const Saved__HalfDone *)message;
+    const Saved__RequestProgress *m = (const Saved__RequestProgress *)message;
     if (m->what == 0 || find(fs, m->unique) != NULL)
         return false;
     add(fs, m->unique, m->what, place);
@@ -92,6 +92,7 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
 
 int request_progress_restore(struct fs *fs)
 {
-    saved_restore(&fs->saved, SAVED_REQUEST_PROGRESS, &saved__half_done__descriptor, take, fs);
+    saved_restore(&fs->saved, SAVED_REQUEST_PROGRESS, &saved__request_progress__descriptor, take,
+                  fs);
     return 0;
 }

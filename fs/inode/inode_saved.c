@@ -17,7 +17,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.id = i->id;
     m.path = pack_binary(bytes_str(i->path));
     m.parent = i->parent != NULL ? i->parent->number : 0;
-    m.lookups = i->n_lookups;
+    m.n_lookups = i->n_lookups;
     m.by_path = inode_has_path(i);
     m.type = i->type;
     m.perm = i->perm;
@@ -29,17 +29,17 @@ static void pack(const struct saved *s, struct buf *out)
     m.pinned = i->pinned;
     m.former_file_id = i->former_file_id;
     m.never_linked = !i->had_links;
-    m.links = i->n_links;
+    m.n_links = i->n_links;
     m.file_id = i->file_id;
     m.state = i->state;
     m.size = (uint64_t)i->size;
     m.ended = i->ended;
     m.unlinked = i->unlinked;
-    m.draft = i->is_provisional_dir;
-    m.leased = i->is_leased;
-    m.api_lock = i->is_api_lock;
-    m.name_ownership = i->has_name_ownership;
-    m.other_ownership = i->had_other_ownership;
+    m.is_provisional_dir = i->is_provisional_dir;
+    m.is_leased = i->is_leased;
+    m.is_api_lock = i->is_api_lock;
+    m.has_name_ownership = i->has_name_ownership;
+    m.had_other_ownership = i->had_other_ownership;
     m.narrow = !i->is_wide;
     m.snapshot = pack_binary(buf_bytes(&i->snapshot.text));
     pack_add(out, &m.base);
@@ -75,20 +75,20 @@ static void set(struct inode *i, const Saved__Inode *m)
     i->pinned = m->pinned;
     i->former_file_id = m->former_file_id;
     i->had_links = !m->never_linked;
-    i->n_links = (nlink_t)m->links; /* The value was saved from an nlink_t. */
+    i->n_links = (nlink_t)m->n_links; /* The value was saved from an nlink_t. */
     i->file_id = m->file_id;
     i->state = m->state;
     i->size = (off_t)m->size;
     i->ended = m->ended;
     i->unlinked = m->unlinked;
-    i->is_provisional_dir = m->draft;
-    i->is_leased = m->leased;
-    i->is_api_lock = m->api_lock;
-    i->has_name_ownership = m->name_ownership;
-    i->had_other_ownership = m->other_ownership;
+    i->is_provisional_dir = m->is_provisional_dir;
+    i->is_leased = m->is_leased;
+    i->is_api_lock = m->is_api_lock;
+    i->has_name_ownership = m->has_name_ownership;
+    i->had_other_ownership = m->had_other_ownership;
     i->is_wide = !m->narrow;
-    i->n_lookups = m->lookups;
-    i->vacant_index = m->lookups > 1; /* A lookup may have followed a change that is replayed. */
+    i->n_lookups = m->n_lookups;
+    i->vacant_index = m->n_lookups > 1; /* A lookup may have followed a change that is replayed. */
     buf_add(&i->snapshot.text, m->snapshot.data, m->snapshot.len);
 }
 

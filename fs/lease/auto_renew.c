@@ -252,26 +252,26 @@ void auto_renew_fill(const struct lease *h, struct auto_renew_record *r, Saved__
     out->next = s->next;
     for (unsigned i = 0; i < s->n; i++) {
         r->processes[i] = saved_process(s->successors[i].id);
-        r->successors[i] = (Saved__Heir)SAVED__HEIR__INIT;
+        r->successors[i] = (Saved__Successor)SAVED__SUCCESSOR__INIT;
         r->successors[i].process = &r->processes[i];
         r->successors[i].group = s->successors[i].job.group;
         r->successors[i].session = s->successors[i].job.session;
         r->list[i] = &r->successors[i];
     }
-    out->heirs = r->list;
-    out->n_heirs = s->n;
+    out->successors = r->list;
+    out->n_successors = s->n;
 }
 
 static struct succession *succession_restore(const struct lease *h, const Saved__Lease *record)
 {
-    unsigned n = record->n_heirs < LINEAGE_MAX ? (unsigned)record->n_heirs : LINEAGE_MAX;
+    unsigned n = record->n_successors < LINEAGE_MAX ? (unsigned)record->n_successors : LINEAGE_MAX;
     struct succession *s = xcalloc(1, sizeof *s + n * sizeof s->successors[0]);
     s->job = (struct process_job){record->job_group, record->job_session};
     s->end = record->end <= PROCESS_KILLED ? (enum process_end)record->end : PROCESS_KILLED;
     s->n = n;
     s->next = record->next < n ? record->next : n;
     for (unsigned i = 0; i < n; i++) {
-        const Saved__Heir *successor = record->heirs[i];
+        const Saved__Successor *successor = record->successors[i];
         struct process_id id = saved_process_id(successor->process);
         s->successors[i] =
             (struct successor_process){id, watch(h, id), {successor->group, successor->session}};

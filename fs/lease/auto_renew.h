@@ -78,8 +78,8 @@ void auto_renew_holder_exited(struct process_watch *w);
 struct auto_renew_record {
     Saved__Process holder;
     Saved__Process processes[LINEAGE_MAX];
-    Saved__Heir successors[LINEAGE_MAX];
-    Saved__Heir *list[LINEAGE_MAX];
+    Saved__Successor successors[LINEAGE_MAX];
+    Saved__Successor *list[LINEAGE_MAX];
 };
 
 void auto_renew_fill(const struct lease *h, struct auto_renew_record *r, Saved__Lease *out);

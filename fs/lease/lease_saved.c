@@ -33,9 +33,9 @@ static void pack(const struct saved *s, struct buf *out)
     m.lost = h->lost;
     m.use = (uint32_t)h->use;
     m.locked = lease_is_locked(h);
-    m.unheld = h->is_unheld;
+    m.is_unheld = h->is_unheld;
     m.lock_token = h->lock_token;
-    m.is_draft = h->is_provisional_dir;
+    m.is_provisional_dir = h->is_provisional_dir;
     m.file_id = h->file_id != h->token ? h->file_id : 0;
     m.parent_id = h->parent_id;
     m.is_published = h->is_published;
@@ -46,9 +46,9 @@ static void pack(const struct saved *s, struct buf *out)
     m.uid = h->uid;
     m.moved_index = h->moved_index;
     saved_successors_fill(&successors, h->successors, h->n_successors);
-    m.heir_pids = successors.pids;
-    m.heir_starts = successors.starts;
-    m.n_heir_pids = m.n_heir_starts = h->n_successors;
+    m.successor_pids = successors.pids;
+    m.successor_starts = successors.starts;
+    m.n_successor_pids = m.n_successor_starts = h->n_successors;
     pack_deadline(h, &m);
     auto_renew_fill(h, &holder, &m);
     pack_add(out, &m.base);

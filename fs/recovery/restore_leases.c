@@ -25,7 +25,8 @@ static int by_token(const void *a, const void *b)
 static bool is_valid(const Saved__Lease *m)
 {
     return m->token != 0 && m->path.len > 0 && m->state <= LEASE_ENDED &&
-           m->n_heir_pids == m->n_heir_starts && memchr(m->path.data, '\0', m->path.len) == NULL &&
+           m->n_successor_pids == m->n_successor_starts &&
+           memchr(m->path.data, '\0', m->path.len) == NULL &&
            (m->state == LEASE_ENDED || m->until_boot_ns != 0);
 }
 
@@ -52,9 +53,9 @@ static void restore_one(struct lease_table *t, const struct found_lease *f)
     h->left = m->left;
     h->lost = m->lost;
     h->use = use_of(m);
-    h->is_unheld = m->unheld;
+    h->is_unheld = m->is_unheld;
     h->lock_token = m->lock_token;
-    h->is_provisional_dir = m->is_draft;
+    h->is_provisional_dir = m->is_provisional_dir;
     h->file_id = m->file_id != 0 ? m->file_id : m->token;
     h->parent_id = m->parent_id;
     h->is_published = m->is_published;
@@ -65,8 +66,8 @@ static void restore_one(struct lease_table *t, const struct found_lease *f)
     h->uid = m->uid;
     h->moved_index = m->moved_index;
     h->origin = saved_job_origin(m->origin);
-    h->successors =
-        saved_successors_take(m->heir_pids, m->n_heir_pids, m->heir_starts, &h->n_successors);
+    h->successors = saved_successors_take(m->successor_pids, m->n_successor_pids,
+                                          m->successor_starts, &h->n_successors);
     if (h->state != LEASE_ENDED)
         auto_renew_restore(h, m);
 }

@@ -13,15 +13,15 @@
 #include <stdlib.h>
 
 /* A lock owner that is being restored from its record. */
-struct found_locker {
+struct found_owner {
     struct lock_owner *lock_owner;
     uint64_t number;
     uint64_t covered_by; /* Number of the lock owner whose whole-file hold this one shares, or 0. */
     bool is_unclear;     /* The record references an object that is missing. */
 };
 
-struct found_lockers {
-    struct found_locker *list; /* Sorted by number. */
+struct found_owners {
+    struct found_owner *list; /* Sorted by number. */
     size_t n;
     size_t n_alloc;
     struct range_records ranges;
@@ -29,20 +29,21 @@ struct found_lockers {
 
 static int by_number(const void *a, const void *b)
 {
-    uint64_t x = ((const struct found_locker *)a)->number,
-             y = ((const struct found_locker *)b)->number;
+    uint64_t x = ((const struct found_owner *)a)->number,
+             y = ((const struct found_owner *)b)->number;
     return x < y ? -1 : x > y;
 }
 
-static bool is_valid(const Saved__Locker *m)
+static bool is_valid(const Saved__LockOwner *m)
 {
     return m->number != 0 && m->kind <= LOCK_OWNER_FCNTL && m->path.len > 0 && m->text.len > 0 &&
            memchr(m->path.data, '\0', m->path.len) == NULL &&
-           memchr(m->text.data, '\0', m->text.len) == NULL && m->n_heir_pids == m->n_heir_starts;
+           memchr(m->text.data, '\0', m->text.len) == NULL &&
+           m->n_successor_pids == m->n_successor_starts;
 }
 
 /* Resolve a lock owner's references to its handles and to the O_EXCL lease that backs its locks. */
-static void refer(struct fs *fs, struct found_locker *f, const Saved__Locker *m)
+static void refer(struct fs *fs, struct found_owner *f, const Saved__LockOwner *m)
 {
     struct lock_owner *l = f->lock_owner;
     struct handle *latest = m->latest != 0 ? handle_find(fs, m->latest) : NULL;
@@ -60,7 +61,7 @@ static void refer(struct fs *fs, struct found_locker *f, const Saved__Locker *m)
 
 /* Recreate a lock owner from its record.  Return: false if the saved ranges are corrupt. */
 static bool
-restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_lockers *all)
+restore_one(struct fs *fs, const Saved__LockOwner *m, uint64_t place, struct found_owners *all)
 {
     char *path = pack_text(m->path);
     struct target target = {path, m->parent_id, m->file_id, false};
@@ -69,7 +70,7 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
         target = target_of_inode(h->inode);
     struct lock_owner *l =
         lock_owner_alloc(fs, &target, (enum lock_owner_kind)m->kind, m->kernel_owner);
-    struct found_locker f = {.lock_owner = l, .number = m->number, .covered_by = m->leans};
+    struct found_owner f = {.lock_owner = l, .number = m->number, .covered_by = m->covered_by};
     free(path);
     l->saved.place = place;
     l->number = m->number;
@@ -82,13 +83,15 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
     l->n_used = m->n_used;
     l->used = m->n_used > 0 ? xmemdup(m->used, m->n_used * sizeof m->used[0]) : NULL;
     l->lost = m->lost;
-    l->notice = m->dismissed ? NOTICE_DISMISSED : m->told ? NOTICE_REPORTED : NOTICE_NONE;
+    l->notice = m->notice_dismissed  ? NOTICE_DISMISSED
+                : m->notice_reported ? NOTICE_REPORTED
+                                     : NOTICE_NONE;
     l->agent = m->agent;
     l->uid = m->uid;
     l->process = saved_process_id(m->process);
     l->origin = saved_job_origin(m->origin);
-    l->successors =
-        saved_successors_take(m->heir_pids, m->n_heir_pids, m->heir_starts, &l->n_successors);
+    l->successors = saved_successors_take(m->successor_pids, m->n_successor_pids,
+                                          m->successor_starts, &l->n_successors);
     refer(fs, &f, m);
     if (l->adopted == NULL)
         l->ranges.counter = &fs->n_held[l->kind];
@@ -109,13 +112,13 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
 }
 
 /* Relink each lock owner that relies on another owner's hold. */
-static void restore_covers(struct found_lockers *all)
+static void restore_covers(struct found_owners *all)
 {
     for (size_t i = 0; i < all->n; i++) {
-        struct found_locker *f = &all->list[i], key = {.number = f->covered_by};
+        struct found_owner *f = &all->list[i], key = {.number = f->covered_by};
         if (f->covered_by == 0)
             continue;
-        const struct found_locker *on = bsearch(&key, all->list, all->n, sizeof key, by_number);
+        const struct found_owner *on = bsearch(&key, all->list, all->n, sizeof key, by_number);
         if (on == NULL || on == f || on->lock_owner->covers != NULL || on->covered_by != 0)
             f->is_unclear = true;
         else
@@ -124,7 +127,7 @@ static void restore_covers(struct found_lockers *all)
 }
 
 /* Report as lost the locks whose references could not be resolved, and free the list. */
-static void finish(struct fs *fs, struct found_lockers *all)
+static void finish(struct fs *fs, struct found_owners *all)
 {
     for (size_t i = 0; i < all->n; i++) {
         if (all->list[i].is_unclear)
@@ -139,14 +142,14 @@ int lockers_restore(struct fs *fs)
 {
     struct arena arena;
     struct record r = {0};
-    struct found_lockers all = {0};
+    struct found_owners all = {0};
     int error = range_records_load(fs, &all.ranges);
     arena_init(&arena);
     while (error == 0 && records_next(fs->saved.records, r.place, &r)) {
-        if (r.kind != SAVED_LOCKER)
+        if (r.kind != SAVED_LOCK_OWNER)
             continue;
-        const Saved__Locker *m =
-            (const Saved__Locker *)pack_parse(&arena, &saved__locker__descriptor, r.content);
+        const Saved__LockOwner *m =
+            (const Saved__LockOwner *)pack_parse(&arena, &saved__lock_owner__descriptor, r.content);
         if (m == NULL || !is_valid(m) || !restore_one(fs, m, r.place, &all))
             error = -EBADMSG;
     }

@@ -50,7 +50,7 @@ enum saved_kind {
     SAVED_INODE,
     SAVED_HANDLE,
     SAVED_DIRECTORY, /* An open directory. */
-    SAVED_LOCKER,
+    SAVED_LOCK_OWNER,
     SAVED_LEASE,
     SAVED_FROZEN,    /* A process stopped by `lost=freeze`. */
     SAVED_FORGOTTEN, /* ID of the last FUSE FORGET that was applied. */
@@ -62,7 +62,7 @@ enum saved_kind {
     SAVED_CONTROL_FILE, /* An open file in `.holdfast`. */
     SAVED_CONTROL_EVENTS,
     SAVED_WATCHERS,         /* Singleton: the removals already reported through inotify. */
-    SAVED_TOLD_PATH,        /* A path already reported to inotify watchers of its directory. */
+    SAVED_REPORTED_PATH,    /* A path already reported to inotify watchers of its directory. */
     SAVED_REQUEST_PROGRESS, /* A FUSE request that takes two steps and has completed the first. */
     SAVED_PENDING_KILL,     /* A process to kill when its grace period ends. */
     SAVED_RANGE,            /* One byte range of a lock owner that holds many. */

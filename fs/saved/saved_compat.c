@@ -17,7 +17,7 @@ static const ProtobufCMessageDescriptor *const descriptors[] = {
     [SAVED_INODE] = &saved__inode__descriptor,
     [SAVED_HANDLE] = &saved__handle__descriptor,
     [SAVED_DIRECTORY] = &saved__directory__descriptor,
-    [SAVED_LOCKER] = &saved__locker__descriptor,
+    [SAVED_LOCK_OWNER] = &saved__lock_owner__descriptor,
     [SAVED_LEASE] = &saved__lease__descriptor,
     [SAVED_FROZEN] = &saved__frozen__descriptor,
     [SAVED_FORGOTTEN] = NULL,
@@ -27,10 +27,10 @@ static const ProtobufCMessageDescriptor *const descriptors[] = {
     [SAVED_CONTROL_FILE] = &saved__control_file__descriptor,
     [SAVED_CONTROL_EVENTS] = &saved__control_events__descriptor,
     [SAVED_WATCHERS] = &saved__watchers__descriptor,
-    [SAVED_TOLD_PATH] = &saved__told_path__descriptor,
-    [SAVED_REQUEST_PROGRESS] = &saved__half_done__descriptor,
+    [SAVED_REPORTED_PATH] = &saved__reported_path__descriptor,
+    [SAVED_REQUEST_PROGRESS] = &saved__request_progress__descriptor,
     [SAVED_PENDING_KILL] = &saved__pending_kill__descriptor,
-    [SAVED_RANGE] = &saved__locker_range__descriptor,
+    [SAVED_RANGE] = &saved__lock_owner_range__descriptor,
     [SAVED_CALL] = &saved__call__descriptor,
 };
 

@@ -7,7 +7,7 @@
 
 #include "saved_locks.pb-c.h"
 
-/* Storage for the `heir_pids` and `heir_starts` fields of a record. */
+/* Storage for the `successor_pids` and `successor_starts` fields of a record. */
 struct saved_successors {
     uint32_t pids[LINEAGE_MAX];
     uint64_t starts[LINEAGE_MAX];

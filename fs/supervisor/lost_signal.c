@@ -59,7 +59,7 @@ add(struct holders *h, struct holder holder, const uint32_t *pids, const uint64_
     h->list[h->n++] = holder;
 }
 
-static bool locker_holds(const Saved__Locker *m)
+static bool locker_holds(const Saved__LockOwner *m)
 {
     return m != NULL && (m->n_ranges > 0 || m->range_records > 0) && m->adopted == 0 && !m->lost;
 }
@@ -69,22 +69,22 @@ static bool is_auto_renewed(const Saved__Lease *m)
     return m->keeper != NULL || m->has_succession || m->locked;
 }
 
-static void add_locker(struct holders *h, const Saved__Locker *m, struct holder session)
+static void add_locker(struct holders *h, const Saved__LockOwner *m, struct holder session)
 {
     if (m == NULL || (m->n_ranges == 0 && m->range_records == 0) || m->lost ||
-        m->n_heir_pids != m->n_heir_starts)
+        m->n_successor_pids != m->n_successor_starts)
         return;
     session.uid = m->uid;
     session.origin = saved_job_origin(m->origin);
     session.token = m->adopted;
     session.job_token = m->token;
     session.file = saved_files_find(&h->files, m->handle);
-    add(h, session, m->heir_pids, m->heir_starts, m->n_heir_pids);
+    add(h, session, m->successor_pids, m->successor_starts, m->n_successor_pids);
 }
 
 static void add_lease(struct holders *h, const Saved__Lease *m)
 {
-    if (m == NULL || m->state != LEASE_LIVE || m->n_heir_pids != m->n_heir_starts)
+    if (m == NULL || m->state != LEASE_LIVE || m->n_successor_pids != m->n_successor_starts)
         return;
     bool capped = m->cap_boot_ns != 0 && m->cap_boot_ns < m->until_boot_ns;
     struct holder lease = {
@@ -100,8 +100,8 @@ static void add_lease(struct holders *h, const Saved__Lease *m)
         .is_lease = true,
     };
     /* No ancestor has inherited a lease that only its locks keep. */
-    add(h, lease, m->heir_pids, m->heir_starts,
-        m->unheld && m->n_heir_pids > 0 ? 1 : m->n_heir_pids);
+    add(h, lease, m->successor_pids, m->successor_starts,
+        m->is_unheld && m->n_successor_pids > 0 ? 1 : m->n_successor_pids);
 }
 
 /* Insert a SIGKILL into the list, which is sorted by time.  Kills are scheduled almost in order, so
@@ -173,10 +173,11 @@ void lost_signal_load(struct holders *h, const struct options *o, const struct r
     saved_files_load(&h->files, records);
     arena_init(&arena);
     while (records_next(records, r.place, &r)) {
-        if (r.kind == SAVED_LOCKER)
-            add_locker(h,
-                       (Saved__Locker *)pack_parse(&arena, &saved__locker__descriptor, r.content),
-                       session);
+        if (r.kind == SAVED_LOCK_OWNER)
+            add_locker(
+                h,
+                (Saved__LockOwner *)pack_parse(&arena, &saved__lock_owner__descriptor, r.content),
+                session);
         else if (r.kind == SAVED_LEASE)
             add_lease(h, (Saved__Lease *)pack_parse(&arena, &saved__lease__descriptor, r.content));
         else if (r.kind == SAVED_PENDING_KILL)
@@ -194,17 +195,19 @@ void lost_signal_load(struct holders *h, const struct options *o, const struct r
         sort_holders(h);
 }
 
-static void log_locker(const Saved__Locker *m)
+static void log_locker(const Saved__LockOwner *m)
 {
     if (locker_holds(m))
-        loss_log_lock(pack_bytes(m->path), m->token, m->n_heir_pids > 0 ? m->heir_pids[0] : 0,
+        loss_log_lock(pack_bytes(m->path), m->token,
+                      m->n_successor_pids > 0 ? m->successor_pids[0] : 0,
                       loss_cause(LOSS_UNMOUNTED));
 }
 
 static void log_lease(const Saved__Lease *m)
 {
     if (m != NULL && m->state == LEASE_LIVE && is_auto_renewed(m))
-        loss_log_lease(pack_bytes(m->path), m->token, m->n_heir_pids > 0 ? m->heir_pids[0] : 0,
+        loss_log_lease(pack_bytes(m->path), m->token,
+                       m->n_successor_pids > 0 ? m->successor_pids[0] : 0,
                        loss_cause(LOSS_UNMOUNTED));
 }
 
@@ -214,8 +217,9 @@ void lost_signal_log_final(const struct records *records)
     struct record r = {0};
     arena_init(&arena);
     while (records_next(records, r.place, &r)) {
-        if (r.kind == SAVED_LOCKER)
-            log_locker((Saved__Locker *)pack_parse(&arena, &saved__locker__descriptor, r.content));
+        if (r.kind == SAVED_LOCK_OWNER)
+            log_locker(
+                (Saved__LockOwner *)pack_parse(&arena, &saved__lock_owner__descriptor, r.content));
         else if (r.kind == SAVED_LEASE)
             log_lease((Saved__Lease *)pack_parse(&arena, &saved__lease__descriptor, r.content));
         arena_reset(&arena);

@@ -38,14 +38,14 @@ struct tracked_query {
 static void pack(const struct saved *s, struct buf *out)
 {
     const struct tracked_path *c = (const struct tracked_path *)s;
-    Saved__ToldPath m = SAVED__TOLD_PATH__INIT;
+    Saved__ReportedPath m = SAVED__REPORTED_PATH__INIT;
     m.path = pack_binary(bytes_str(c->path));
     m.is_new = c->is_new;
     m.uid = c->uid;
     pack_add(out, &m.base);
 }
 
-static const struct saved_type type = {.kind = SAVED_TOLD_PATH, .pack = pack};
+static const struct saved_type type = {.kind = SAVED_REPORTED_PATH, .pack = pack};
 
 static void tracked_free(struct inotify_state *w, struct tracked_path *c)
 {
@@ -264,7 +264,7 @@ void inotify_dir_on_subscription(struct subscriber *f,
 static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
 {
     struct inotify_state *w = arg;
-    const Saved__ToldPath *m = (const Saved__ToldPath *)message;
+    const Saved__ReportedPath *m = (const Saved__ReportedPath *)message;
     char *path = pack_text(m->path);
     bool good = tracked_find(w, path) == NULL;
     if (good) {
@@ -280,7 +280,7 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
 
 void inotify_restore_tracked_paths(struct inotify_state *w)
 {
-    saved_restore(&w->fs->saved, SAVED_TOLD_PATH, &saved__told_path__descriptor, take, w);
+    saved_restore(&w->fs->saved, SAVED_REPORTED_PATH, &saved__reported_path__descriptor, take, w);
 }
 
 void inotify_free_tracked_paths(struct inotify_state *w)

@@ -121,7 +121,7 @@ static void put(struct fs *fs, uint64_t number, uint32_t kind, const char *path)
     m.number = number;
     m.kind = kind;
     m.path = pack_binary(bytes_of(path, strlen(path) + (kind == INODE_HOLD)));
-    m.lookups = 1;
+    m.n_lookups = 1;
     pack_add(&packed, &m.base);
     records_put(fs->saved.records, &place, SAVED_INODE, buf_bytes(&packed));
     buf_deinit(&packed);

@@ -16,10 +16,10 @@
 #define LIST_MAX  3
 
 static const ProtobufCMessageDescriptor *const types[] = {
-    &hf__client_frame__descriptor, &hf__node_frame__descriptor,  &hf__peer_frame__descriptor,
-    &hf__command__descriptor,      &saved__mount__descriptor,    &saved__inode__descriptor,
-    &saved__handle__descriptor,    &saved__watchers__descriptor, &saved__directory__descriptor,
-    &saved__locker__descriptor,    &saved__lease__descriptor,
+    &hf__client_frame__descriptor,  &hf__node_frame__descriptor,  &hf__peer_frame__descriptor,
+    &hf__command__descriptor,       &saved__mount__descriptor,    &saved__inode__descriptor,
+    &saved__handle__descriptor,     &saved__watchers__descriptor, &saved__directory__descriptor,
+    &saved__lock_owner__descriptor, &saved__lease__descriptor,
 };
 
 static struct random random_state = {.state = 1};
