@@ -110,9 +110,10 @@ struct pending_command *pending_commands_find_lock(struct fs *fs, const Hf__Comm
 static bool does(const Hf__Command *command, uint32_t op, const char *to)
 {
     bool by_name = !pending_commands_is_lock(command) && (command->flags & LOCK_F_ANYWHERE) == 0;
-    bool is_there = to == NULL || (command->n_paths > 1 &&
-                                   bytes_equal(pack_bytes(command->paths[1]), bytes_str(to)));
-    return command->op == op && by_name && is_there;
+    bool has_same_destination =
+        to == NULL ||
+        (command->n_paths > 1 && bytes_equal(pack_bytes(command->paths[1]), bytes_str(to)));
+    return command->op == op && by_name && has_same_destination;
 }
 
 struct pending_command *

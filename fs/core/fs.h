@@ -109,7 +109,7 @@ struct fs {
     bool root_stale; /* The root's cached attributes may be stale (fs/ops/root_getattr.h). */
     /* Twice the latency of the last query of the root directory; a lower bound for the timeout of
      * the next one. */
-    uint64_t root_look_ms;
+    uint64_t root_timeout_ms;
     struct client *client;
     /* uthash: how far each multi-step FUSE request has got, so that a restarted daemon can resume
      * it. */

@@ -63,7 +63,7 @@ void ops_statfs(fuse_req_t req, fuse_ino_t ino)
     int error = fs->failed ? EIO : ETIMEDOUT;
     if (!fs->failed && client_in_touch(fs->client))
         error = errno_of_status(
-            client_query(fs->client, &query, QUERY_MS + fs->root_look_ms, false, on_counts, r));
+            client_query(fs->client, &query, QUERY_MS + fs->root_timeout_ms, false, on_counts, r));
     if (error != 0)
         finish(r, error);
 }

@@ -83,7 +83,7 @@ static void learn_place(struct proxy_fact *f, const Hf__Node *node)
     f->is_implicit = node->implicit;
     if (node->type == LOCK_NODE_DIRECTORY)
         return;
-    f->stands = node->file != NULL || node->n_holds > 0;
+    f->exists = node->file != NULL || node->n_holds > 0;
     if (node->file != NULL) {
         f->uid = node->file->uid;
         f->gid = node->file->gid;
@@ -101,8 +101,8 @@ static void learn_place(struct proxy_fact *f, const Hf__Node *node)
 
 static void learn_uid(struct proxy_fact *f, const struct access_user *u, uint32_t uid)
 {
-    f->is_own = (f->is_own || !f->is_there) && uid == u->uid;
-    f->is_there = true;
+    f->is_own = (f->is_own || !f->has_match) && uid == u->uid;
+    f->has_match = true;
 }
 
 /* Record whether the lock has holders or waiters under the queried owner string, and whether they

@@ -262,7 +262,7 @@ static bool authorize_path(const struct access_user *u,
         *ret_why = "the directory has the sticky bit, so only its owner can lock the tree";
         return false;
     }
-    bool exists = whole && !tree && file != NULL && file->stands;
+    bool exists = whole && !tree && file != NULL && file->exists;
     if (exists && !user_access_allowed(u, file->uid, file->gid, file->perm, USER_ACCESS_READ) &&
         !user_access_allowed(u, file->uid, file->gid, file->perm, USER_ACCESS_WRITE)) {
         *ret_why = "the file is neither readable nor writable; ask its owner to change its mode";
@@ -288,7 +288,7 @@ static bool authorize_acquire(const struct access_user *u,
         const struct proxy_fact *owner = fact_of(facts, PROXY_LOOKUP_OWNER, path);
         if (!authorize_path(u, facts, c, path, ret_why))
             return false;
-        if (owner != NULL && owner->is_there && !owner->is_own) {
+        if (owner != NULL && owner->has_match && !owner->is_own) {
             *ret_why = "another user holds or waits for the lock under the same owner name; choose "
                        "a different name";
             return false;
@@ -308,8 +308,8 @@ static bool authorize_hold(const struct proxy_facts *facts, Hf__Command *c, cons
     bool none = facts->n > 0;
     for (size_t i = 0; i < facts->n; i++) {
         const struct proxy_fact *f = &facts->list[i];
-        none = none && !f->is_there;
-        if (f->is_there && !f->is_own) {
+        none = none && !f->has_match;
+        if (f->has_match && !f->is_own) {
             *ret_why = "another user holds the lock";
             return false;
         }

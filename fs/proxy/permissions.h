@@ -82,10 +82,10 @@ struct proxy_fact {
     enum proxy_lookup_type question;
     int status;    /* 0 if the lookup succeeded; otherwise a negative errno. */
     uint32_t type; /* PROXY_LOOKUP_PATH: enum lock_node_type. */
-    bool stands;   /* PROXY_LOOKUP_PATH: a stored file or a held lock exists at the path. */
+    bool exists;   /* PROXY_LOOKUP_PATH: a stored file or a held lock exists at the path. */
     uint32_t uid, gid, perm;
     bool is_implicit; /* The directory exists only for the locks in it. */
-    bool is_there;    /* PROXY_LOOKUP_OWNER, PROXY_LOOKUP_HOLD: a matching hold or waiter exists. */
+    bool has_match;   /* PROXY_LOOKUP_OWNER, PROXY_LOOKUP_HOLD: a matching hold or waiter exists. */
     bool is_own;      /* All matching holds and waiters belong to the requesting user. */
 };
 

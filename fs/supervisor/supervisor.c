@@ -357,7 +357,7 @@ static void on_takeover_request(struct supervisor *k)
 
 /* Load the lock holders from the saved state, and set the time by which the next daemon must be
  * ready: the deadline of the mount's session.  If that has passed, or the watchdog killed the
- * daemon, allow at least SUPERVISOR_PATIENCE_MS: a kill just before the deadline must not end the
+ * daemon, allow at least SUPERVISOR_RESTART_MS: a kill just before the deadline must not end the
  * mount.
  * Return: 0, or a negative errno if the saved state cannot be read. */
 static int set_limit(struct supervisor *k)
@@ -370,11 +370,11 @@ static int set_limit(struct supervisor *k)
         return error;
     }
     uint64_t t = now(), deadline_boot_ns = client_records_deadline_boot_ns(r, NULL);
-    uint64_t patience_boot_ns = t + SUPERVISOR_PATIENCE_MS * NS_PER_MS;
+    uint64_t earliest_boot_ns = t + SUPERVISOR_RESTART_MS * NS_PER_MS;
     k->has_session = deadline_boot_ns > t;
     k->until_boot_ns = deadline_boot_ns;
-    if (deadline_boot_ns <= t || (k->stall != WATCHDOG_OK && deadline_boot_ns < patience_boot_ns))
-        k->until_boot_ns = patience_boot_ns;
+    if (deadline_boot_ns <= t || (k->stall != WATCHDOG_OK && deadline_boot_ns < earliest_boot_ns))
+        k->until_boot_ns = earliest_boot_ns;
     lost_signal_load(&k->holders, k->config->options, r);
     records_close(r);
     return 0;

@@ -39,7 +39,7 @@
 #define SUPERVISOR_SOUND_MS   10000u /* Serving for this long resets the crash count. */
 /* Time allowed for a new daemon to become ready if the mount has no live session, and the minimum
  * after the watchdog has killed a stalled daemon. */
-#define SUPERVISOR_PATIENCE_MS 10000u
+#define SUPERVISOR_RESTART_MS 10000u
 
 struct daemon_link;
 

@@ -203,7 +203,7 @@ static uint64_t ping_limit_ns(const struct client_peer *p)
 {
     /* All clients of a host are forwarded together, and cron starts them together.  Their handshakes
      * delay each other's responses, and a new search would add more handshakes.  A short session has no
-     * time for such patience. */
+     * time for such a wait. */
     const struct client *c = p->client;
     bool is_starting = c->has_relay && p->serial == 1 && c->config.session_ttl_ms >= LONG_TTL_MS &&
                        now_mono(c) - p->tried_mono_ns < HANDSHAKE_MS * NS_PER_MS;

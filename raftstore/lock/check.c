@@ -280,7 +280,7 @@ static const char *check_waiters(struct tally *y)
             return "corrupt lock table: a waiter's timeout does not match the heap of deadlines";
         if (session_find(t, w->session->id) != w->session || w->session->lapsed)
             return "corrupt lock table: a waiter's session is not alive";
-        if (!waiter_patience_valid(w))
+        if (!waiter_yield_timeout_valid(w))
             return "corrupt lock table: a waiter is open to overtaking without a blocking hold, or "
                    "its overtaking delay is out of range";
         if (!limit_valid(w->limit, w->exclusive ? LOCK_EXCLUSIVE : LOCK_SHARED, w->kind, w->start,

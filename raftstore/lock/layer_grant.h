@@ -153,7 +153,7 @@ void waiters_review(struct lock_table *t); /* Update which waiters may be overta
 /* Switch the existing waiters to the time-based overtaking rule. Call this when the cluster's
  * feature level rises to LOCK_LEVEL_FAIRNESS. */
 void waiters_adopt_overtaking(struct lock_table *t);
-bool waiter_patience_valid(const struct waiter *w);
+bool waiter_yield_timeout_valid(const struct waiter *w);
 
 /* expire.c */
 

@@ -2,22 +2,22 @@
  *
  * A request normally queues behind earlier waiters that it conflicts with. That deadlocks if a
  * holder that blocks those waiters is itself waiting for the request, for example as its parent
- * process. The table cannot see such a dependency, so each waiter has a timeout, its patience:
+ * process. The table cannot see such a dependency, so each waiter has a yield timeout:
  *
- *     A waiter that a single hold has blocked for its whole patience yields until that hold ends:
- *     later requests may overtake it.  Its patience then doubles.
+ *     A waiter that a single hold has blocked for its whole timeout yields until that hold ends:
+ *     later requests may overtake it.  Its timeout then doubles.
  *
  * No deadlock: if no hold is ever released, every waiter that a hold blocks yields permanently, so
- * every request that conflicts with no holder is granted. No starvation: once the patience exceeds
+ * every request that conflicts with no holder is granted. No starvation: once the timeout exceeds
  * the time for which locks are held, the waiter stops yielding and the holders drain.
  *
  * Doubling alone needs many yields to catch up with long jobs. From LOCK_LEVEL_PRECONDITIONS on,
- * the patience keeps doubling until it is twice the age at which the hold ended. The requests that
+ * the timeout keeps doubling until it is twice the age at which the hold ended. The requests that
  * overtook the waiter then drain without a second yield, unless one holds its lock for more than
  * twice as long. No rule can exclude that case: such a holder looks exactly like a deadlocked one.
  *
- * Holders that keep making nested requests never drain, and each patience period stalls them. A
- * yield therefore has a minimum duration, which grows with the patience. Such holders then run for
+ * Holders that keep making nested requests never drain, and each timeout stalls them. A
+ * yield therefore has a minimum duration, which grows with the timeout. Such holders then run for
  * about half of the time, instead of one step in each period.
  *
  * A waiter yields only to holds whose end it needs.  Every request is for k of n locks, and is stuck
@@ -25,16 +25,16 @@
  * permanent holder of one member or one slot does not let others starve it of the rest.  Below
  * LOCK_LEVEL_JOBS, a waiter without a count yields until the oldest hold ends.
  *
- * All waiters are reviewed together, REVIEW_MS after a change and when a patience expires. An
+ * All waiters are reviewed together, REVIEW_MS after a change and when a timeout expires. An
  * unchanged table is not reviewed, so idle waiters cost no log entries. */
 #include "raftstore/lock/layer_grant.h"
 
 #include <stdlib.h>
 
-#define REVIEW_MS     500u
-#define PATIENCE_MS   UINT64_C(1500)
-#define DOUBLINGS_MAX 20u
-/* The age of a hold raises the patience to at most 27 hours, so that a service that held a lock for
+#define REVIEW_MS        500u
+#define YIELD_TIMEOUT_MS UINT64_C(1500)
+#define DOUBLINGS_MAX    20u
+/* The age of a hold raises the timeout to at most 27 hours, so that a service that held a lock for
  * weeks does not stall nested requests for weeks. */
 #define AGE_DOUBLINGS_MAX 16u
 /* Most locks in a tree that are compared to find the oldest blocking hold. */
@@ -45,9 +45,9 @@ static bool uses_hold_age(const struct lock_table *t)
     return t->level >= LOCK_LEVEL_PRECONDITIONS;
 }
 
-static uint64_t patience_ms(const struct waiter *w)
+static uint64_t yield_timeout_ms(const struct waiter *w)
 {
-    return PATIENCE_MS << w->n_yields;
+    return YIELD_TIMEOUT_MS << w->n_yields;
 }
 
 static void review_at(struct lock_table *t, uint64_t at_ns)
@@ -194,7 +194,7 @@ static bool blocker_persists(const struct lock_table *t, const struct waiter *w)
 }
 
 /* Once the minimum yield is over, store the blocker's grant time in yield_ns. The hold no longer
- * exists when raise_patience() needs its age. */
+ * exists when raise_yield_timeout() needs its age. */
 static void remember_grant_time(struct lock_table *t, struct waiter *w)
 {
     if (!uses_hold_age(t) || (w->flags & WAITER_F_YIELDS) == 0 || waiter_in_minimum_yield(t, w))
@@ -207,28 +207,28 @@ static void remember_grant_time(struct lock_table *t, struct waiter *w)
     digest_waiter(t, w, true);
 }
 
-/* A hold that ends within the minimum yield only doubles the patience, because its age may consist
+/* A hold that ends within the minimum yield only doubles the timeout, because its age may consist
  * of the time for which this waiter stalled it. */
-static void raise_patience(const struct lock_table *t, struct waiter *w)
+static void raise_yield_timeout(const struct lock_table *t, struct waiter *w)
 {
     uint64_t age_ns = uses_hold_age(t) ? t->stamp_ns - w->yield_ns : 0;
     if (w->n_yields < DOUBLINGS_MAX)
         w->n_yields++;
-    while (w->n_yields < AGE_DOUBLINGS_MAX && patience_ms(w) * LOCK_NS_PER_MS < 2 * age_ns)
+    while (w->n_yields < AGE_DOUBLINGS_MAX && yield_timeout_ms(w) * LOCK_NS_PER_MS < 2 * age_ns)
         w->n_yields++;
 }
 
-static void restart_patience(struct lock_table *t, struct waiter *w)
+static void restart_yield_timeout(struct lock_table *t, struct waiter *w)
 {
     uint64_t blocker = find_blocker(t, w);
     if (blocker == 0 && w->blocker == 0)
         return;
     digest_waiter(t, w, false);
     if ((w->flags & WAITER_F_YIELDS) != 0)
-        raise_patience(t, w);
+        raise_yield_timeout(t, w);
     w->flags &= ~WAITER_F_YIELDS;
     w->blocker = blocker;
-    w->yield_ns = blocker == 0 ? 0 : time_after_ms(t->stamp_ns, patience_ms(w));
+    w->yield_ns = blocker == 0 ? 0 : time_after_ms(t->stamp_ns, yield_timeout_ms(w));
     digest_waiter(t, w, true);
 }
 
@@ -236,14 +236,14 @@ void waiter_recheck_yield(struct lock_table *t, struct waiter *w)
 {
     if (waiter_yields(w) && !waiter_in_minimum_yield(t, w) && w->blocker != BLOCKER_UNKNOWN &&
         !blocker_persists(t, w))
-        restart_patience(t, w);
+        restart_yield_timeout(t, w);
 }
 
 static void begin_to_yield(struct lock_table *t, struct waiter *w)
 {
     digest_waiter(t, w, false);
     w->flags |= WAITER_F_YIELDS;
-    w->yield_ns = time_after_ms(t->stamp_ns, patience_ms(w) - PATIENCE_MS);
+    w->yield_ns = time_after_ms(t->stamp_ns, yield_timeout_ms(w) - YIELD_TIMEOUT_MS);
     digest_waiter(t, w, true);
     waiter_touch(t, w);
     if (w->blocker == BLOCKER_UNKNOWN)
@@ -257,7 +257,7 @@ void waiters_review(struct lock_table *t)
     t->review_ns = 0;
     TAILQ_FOREACH(w, &t->waiters, all_entry) {
         if (!waiter_in_minimum_yield(t, w) && !blocker_persists(t, w))
-            restart_patience(t, w);
+            restart_yield_timeout(t, w);
         if (w->blocker != 0 && (w->flags & WAITER_F_YIELDS) == 0 && w->yield_ns <= t->stamp_ns)
             begin_to_yield(t, w);
         remember_grant_time(t, w);
@@ -269,7 +269,7 @@ void waiters_review(struct lock_table *t)
         waiters_review_soon(t);
 }
 
-bool waiter_patience_valid(const struct waiter *w)
+bool waiter_yield_timeout_valid(const struct waiter *w)
 {
     return w->n_yields <= DOUBLINGS_MAX && (w->blocker != 0 || (w->flags & WAITER_F_YIELDS) == 0);
 }

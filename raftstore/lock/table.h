@@ -358,7 +358,7 @@ struct waiter {
     uint32_t perm;
     uint32_t n_paths;
     uint32_t count; /* As in lock_command. */
-    /* How often the waiter's patience has doubled: at least once for each yield (overtake.c). */
+    /* How often the waiter's yield timeout has doubled: at least once for each yield (overtake.c). */
     uint32_t n_yields;
     uint16_t note_size;
     uint8_t owner_size;

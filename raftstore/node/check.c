@@ -64,7 +64,7 @@ static void check_data(const struct node_config *c)
     if (stat(c->data, &st) == 0 && !S_ISDIR(st.st_mode))
         (void)option_refuse("--data: %s is not a directory", c->data);
     meta = xasprintf("%s/meta.db", c->data);
-    bool is_there = stat(meta, &st) == 0, is_fresh = !is_there && errno == ENOENT;
+    bool exists = stat(meta, &st) == 0, is_fresh = !exists && errno == ENOENT;
     free(meta);
     option_reader_locate("member", 0);
     if (is_fresh && !c->join && c->n_members > 0 && !option_reader_refused("member")) {
@@ -75,7 +75,7 @@ static void check_data(const struct node_config *c)
     }
     option_reader_locate("found", 0);
     option_reader_locate("bootstrap", 0);
-    if (is_there && c->found)
+    if (exists && c->found)
         option_warn(
             "--bootstrap (--found) is no longer needed: remove it, or this node will bootstrap "
             "a second cluster if its disk is lost");

@@ -126,12 +126,12 @@ void option_check_append(const char *name, const char *path)
     struct stat st;
     const char *slash = strrchr(path, '/');
     char *directory = slash == NULL ? xstrdup(".") : xasprintf("%.*s/", (int)(slash - path), path);
-    bool is_there = stat(path, &st) == 0;
-    if (is_there && S_ISDIR(st.st_mode))
+    bool exists = stat(path, &st) == 0;
+    if (exists && S_ISDIR(st.st_mode))
         (void)option_refuse("%s: %s is a directory", name, path);
-    else if (!is_there && access(directory, F_OK) < 0 && errno == ENOENT)
+    else if (!exists && access(directory, F_OK) < 0 && errno == ENOENT)
         option_warn("%s: directory %s does not exist; a service may create it", name, directory);
-    else if (is_there ? access(path, W_OK) < 0 : access(directory, W_OK | X_OK) < 0)
-        (void)option_refuse("%s: %s: %s", name, is_there ? path : directory, strerror(errno));
+    else if (exists ? access(path, W_OK) < 0 : access(directory, W_OK | X_OK) < 0)
+        (void)option_refuse("%s: %s: %s", name, exists ? path : directory, strerror(errno));
     free(directory);
 }

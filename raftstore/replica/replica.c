@@ -629,7 +629,7 @@ struct replica_view replica_view(const struct replica *r)
 
 const struct replica_metrics *replica_metrics(const struct replica *r)
 {
-    return &r->figures;
+    return &r->metrics;
 }
 
 struct replica_queues replica_queues(const struct replica *r)

@@ -46,7 +46,7 @@ static bool apply_commands(struct replica *r, uint64_t index, const struct log_e
 {
     struct inflight_entry *f = propose_inflight_front(r, index, e->term);
     if (f != NULL)
-        buckets_add(&r->figures.commit, r->now_ns - f->proposed_ns);
+        buckets_add(&r->metrics.commit, r->now_ns - f->proposed_ns);
     struct apply_job job = {.r = r, .index = index, .f = f};
     lock_table_set_progress(r->table, r->config.progress); /* A snapshot replaces the table. */
     if (apply_log_entry(r->table, &r->arena, index, e->data, apply_each, &job) != 0)

@@ -7,7 +7,7 @@
 static void repair(struct replica *r, struct peer *p, uint64_t match, uint64_t last)
 {
     p->lost_index = match;
-    r->figures.followers_reverted++;
+    r->metrics.followers_reverted++;
     replica_log_line(r, LOG_LEVEL_ERROR,
                      "a follower has lost log entries that it had stored; sending them again",
                      "peer=%llu stored=%llu left=%llu remedy=\"never revert a node's disk, and "

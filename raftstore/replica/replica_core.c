@@ -136,7 +136,7 @@ static void core_state_check(struct replica *r)
     if (r->core.election_timeout != replica_election_ms(r)) /* See election_on_timeout(). */
         raft_set_election_timeout(&r->core, replica_election_ms(r));
     if (r->state == RAFT_LEADER && before != RAFT_LEADER)
-        r->figures.elections_won++;
+        r->metrics.elections_won++;
     read_role_changed(r);
     member_role_changed(r);
     r->io->state_changed(r->io_arg);

@@ -73,7 +73,7 @@ static void
 digest_dispute(struct replica *r, const struct digest_mark *own, const struct digest_mark *theirs)
 {
     unsigned majority = replica_voters(r) / 2 + 1;
-    r->figures.tables_differ++;
+    r->metrics.tables_differ++;
     if (digest_votes(r, theirs) >= majority) {
         digest_fatal(r, "that of a quorum of voters", own, theirs);
     } else if (digest_votes(r, own) >= majority) {

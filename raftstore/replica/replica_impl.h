@@ -372,7 +372,7 @@ struct replica {
     uint64_t led_ns;        /* Arrival time of the last AppendEntries; 0 = none. */
 
     uint64_t n_entries, n_commands, n_reads, n_rounds, n_elections, n_dropped;
-    struct replica_metrics figures;
+    struct replica_metrics metrics;
 
     struct replica_writes writes;
     struct replica_outbox outbox;

@@ -165,7 +165,7 @@ static bool round_has_majority(const struct replica *r, const struct read_round 
 static void round_won(struct replica *r, struct read_round *round)
 {
     round->open = false;
-    buckets_add(&r->figures.read_round, r->now_ns - round->begin_ns);
+    buckets_add(&r->metrics.read_round, r->now_ns - round->begin_ns);
     reads_confirm(r, &round->reads, round->index);
 }
 
@@ -287,7 +287,7 @@ void read_index_result(struct replica *r, uint64_t from, const Hf__ReadIndexResu
         return;
     }
     r->reads.forward_nonce = 0;
-    buckets_add(&r->figures.read_round, r->now_ns - r->reads.forward_first_ns);
+    buckets_add(&r->metrics.read_round, r->now_ns - r->reads.forward_first_ns);
     reads_confirm(r, &r->reads.forwarded, m->index);
 }
 

@@ -284,9 +284,9 @@ static void check_trial(const struct trial *c)
         r.places[i].path = paths[i];
     }
     assert_int_equal(uv_loop_init(&cli.loop), 0);
-    assert_int_equal(uv_timer_init(&cli.loop, &r.patience), 0);
+    assert_int_equal(uv_timer_init(&cli.loop, &r.message_timer), 0);
     int code = run_acquire(&r);
-    uv_close((uv_handle_t *)&r.patience, NULL);
+    uv_close((uv_handle_t *)&r.message_timer, NULL);
     assert_int_equal(uv_run(&cli.loop, UV_RUN_DEFAULT), 0);
     assert_int_equal(uv_loop_close(&cli.loop), 0);
     if (code != c->code || strcmp(fake.said, c->said) != 0)

@@ -64,8 +64,8 @@ verdict_for(const char *name, uint64_t ttl_ms, struct proxy_fact directory, stru
 static void locking_requires_permission_to_create_or_open_the_file(void **state)
 {
     const struct proxy_fact nothing = {.path = "d/x"};
-    const struct proxy_fact readable = {.path = "d/x", .stands = true, .perm = 0644};
-    const struct proxy_fact secret = {.path = "d/x", .stands = true, .perm = 0600};
+    const struct proxy_fact readable = {.path = "d/x", .exists = true, .perm = 0644};
+    const struct proxy_fact secret = {.path = "d/x", .exists = true, .perm = 0600};
     struct proxy_fact unknown = DIRECTORY("d", 1000, 0755);
     (void)state;
     assert_int_equal(verdict_for("d/x", 0, (struct proxy_fact)DIRECTORY("d", 1000, 0755), nothing),
@@ -104,7 +104,7 @@ static void locking_requires_permission_to_create_or_open_the_file(void **state)
 static void tree_lock_requires_control_of_the_directory(void **state)
 {
     const struct proxy_fact nothing = {.path = "d/.holdfast"};
-    const struct proxy_fact held = {.path = "d/.holdfast", .stands = true, .perm = 0666};
+    const struct proxy_fact held = {.path = "d/.holdfast", .exists = true, .perm = 0666};
     (void)state;
     assert_int_equal(
         verdict_for("d/.holdfast", 0, (struct proxy_fact)DIRECTORY("d", 1000, 01777), nothing),
@@ -146,7 +146,7 @@ static void user_cannot_act_as_another_users_lock_owner(void **state)
             fail_msg("'%s': %d", cases[i].owner, asked);
     }
     struct proxy_fact list[] = {
-        root_fact, {.path = "x"}, {.path = "x", .question = PROXY_LOOKUP_OWNER, .is_there = true}};
+        root_fact, {.path = "x"}, {.path = "x", .question = PROXY_LOOKUP_OWNER, .has_match = true}};
     const struct proxy_facts facts = {list, 3};
     const char *why;
     Hf__Command c = acquire(&path, "x", "deploy");
@@ -159,7 +159,7 @@ static void user_cannot_act_as_another_users_lock_owner(void **state)
 
 static void user_can_release_only_own_locks(void **state)
 {
-    struct proxy_fact list[] = {{.path = "x", .question = PROXY_LOOKUP_HOLD, .is_there = true}};
+    struct proxy_fact list[] = {{.path = "x", .question = PROXY_LOOKUP_HOLD, .has_match = true}};
     const struct proxy_facts facts = {list, 1};
     const char *why;
     ProtobufCBinaryData path;
@@ -173,7 +173,7 @@ static void user_can_release_only_own_locks(void **state)
     assert_int_equal(c.flags, 0);
     /* An unassigned token may belong to another user by the time the command is applied, so the
      * command must carry an owner check. */
-    list[0].is_there = list[0].is_own = false;
+    list[0].has_match = list[0].is_own = false;
     assert_int_equal(proxy_authorize_command(&user, &facts, &c, &why), PROXY_ALLOW);
     assert_int_equal(c.flags, LOCK_F_OWNER);
     assert_true(c.owner.len > 0);

@@ -7,11 +7,11 @@
 
 #include "raftstore/base/buf.h"
 
-#define PATIENCE_NS         UINT64_C(1500000000)
-#define REVIEW_NS           UINT64_C(500000000) /* The table may take this long to react to a change. */
-#define AGE_PATIENCE_MAX_NS (PATIENCE_NS << 16)
-#define CLAIMS_MAX          256
-#define TREE_NAME           ".holdfast"
+#define YIELD_TIMEOUT_NS         UINT64_C(1500000000)
+#define REVIEW_NS                UINT64_C(500000000) /* The table may take this long to react to a change. */
+#define AGE_YIELD_TIMEOUT_MAX_NS (YIELD_TIMEOUT_NS << 16)
+#define CLAIMS_MAX               256
+#define TREE_NAME                ".holdfast"
 
 /* A hold, or a waiting request's claim on one of its paths. */
 struct claim {
@@ -148,26 +148,28 @@ static uint64_t blocked_ns(const struct fairness *f, const struct claim *h, cons
     return f->now_ns - (h->since_ns > w->since_ns ? h->since_ns : w->since_ns);
 }
 
-/* Return a lower bound of the patience after the first yield; UINT64_MAX if that cannot be over. */
-static uint64_t second_patience_ns(const struct claim *w)
+/* Return a lower bound of the yield timeout after the first yield; UINT64_MAX if that cannot be over. */
+static uint64_t second_yield_timeout_ns(const struct claim *w)
 {
     if (!w->uses_age)
-        return 2 * PATIENCE_NS;
+        return 2 * YIELD_TIMEOUT_NS;
     if (w->shortest_ns == 0)
         return UINT64_MAX;
-    return 2 * w->shortest_ns < AGE_PATIENCE_MAX_NS ? 2 * w->shortest_ns : AGE_PATIENCE_MAX_NS;
+    return 2 * w->shortest_ns < AGE_YIELD_TIMEOUT_MAX_NS ? 2 * w->shortest_ns
+                                                         : AGE_YIELD_TIMEOUT_MAX_NS;
 }
 
-/* The patience that the hold exhausted was at most the time for which it blocked the waiter. The
+/* The yield timeout that the hold exhausted was at most the time for which it blocked the waiter. The
  * first yield ends with its hold. */
 static void note_blocker_ended(struct fairness *f, const struct claim *h, const struct claim *w)
 {
     uint64_t ns = blocked_ns(f, h, w), age_ns = f->now_ns - h->since_ns;
     FOR_EACH(same, &f->waiters) {
-        if (same->arrival != w->arrival || ns < PATIENCE_NS)
+        if (same->arrival != w->arrival || ns < YIELD_TIMEOUT_NS)
             continue;
-        if (ns >= second_patience_ns(same) && same->yield_end_ns < f->now_ns + ns - PATIENCE_NS)
-            same->yield_end_ns = f->now_ns + ns - PATIENCE_NS;
+        if (ns >= second_yield_timeout_ns(same) &&
+            same->yield_end_ns < f->now_ns + ns - YIELD_TIMEOUT_NS)
+            same->yield_end_ns = f->now_ns + ns - YIELD_TIMEOUT_NS;
         if (same->shortest_ns == 0 || h->since_ns < same->first_grant_ns)
             same->first_grant_ns = h->since_ns;
         if (same->shortest_ns == 0 || age_ns < same->shortest_ns)
@@ -190,8 +192,9 @@ static void check_overtaken(struct fairness *f, struct claim *w)
         w->last_token = f->last_token;
     }
     uint64_t ns = blocked_ns(f, h, w);
-    if (w->n_yields == 1 ? ns < PATIENCE_NS : ns >> (w->n_yields - 2) < second_patience_ns(w))
-        fail(f, "a waiter was overtaken before its patience ran out", w);
+    if (w->n_yields == 1 ? ns < YIELD_TIMEOUT_NS
+                         : ns >> (w->n_yields - 2) < second_yield_timeout_ns(w))
+        fail(f, "a waiter was overtaken before its yield timeout ran out", w);
 }
 
 static void remove_waiter(struct fairness *f, const struct lock_effect *e)
@@ -272,8 +275,8 @@ static void check_refusal(struct fairness *f, const struct lock_command *c)
         check_blocked_by_holder(f, claims, c->n_paths);
 }
 
-/* A waiter has sat out each of its earlier patience periods, so the current one exceeds its waiting
- * time by at most PATIENCE_NS, unless the age of a hold has raised it. */
+/* A waiter has sat out each of its earlier yield timeout periods, so the current one exceeds its waiting
+ * time by at most YIELD_TIMEOUT_NS, unless the age of a hold has raised it. */
 static void
 check_progress(struct fairness *f, const struct lock_command *c, const struct lock_result *result)
 {
@@ -281,13 +284,13 @@ check_progress(struct fairness *f, const struct lock_command *c, const struct lo
         f->reviewed_ns = f->now_ns;
     if (f->reviewed_ns == 0 || f->level < LOCK_LEVEL_FAIRNESS)
         return;
-    uint64_t patience_ns = f->reviewed_ns - f->waiters.list[0].since_ns + PATIENCE_NS;
+    uint64_t yield_timeout_ns = f->reviewed_ns - f->waiters.list[0].since_ns + YIELD_TIMEOUT_NS;
     FOR_EACH(w, &f->waiters) {
         uint64_t age_ns = w->shortest_ns != 0 ? f->reviewed_ns - w->first_grant_ns : 0;
-        if (f->level >= LOCK_LEVEL_PRECONDITIONS && patience_ns < 4 * age_ns)
-            patience_ns = 4 * age_ns;
+        if (f->level >= LOCK_LEVEL_PRECONDITIONS && yield_timeout_ns < 4 * age_ns)
+            yield_timeout_ns = 4 * age_ns;
     }
-    if (f->now_ns < f->reviewed_ns + patience_ns + REVIEW_NS)
+    if (f->now_ns < f->reviewed_ns + yield_timeout_ns + REVIEW_NS)
         return;
     if (result->code == LOCK_CONFLICT && !result->repeated)
         check_refusal(f, c);
@@ -302,7 +305,7 @@ check_progress(struct fairness *f, const struct lock_command *c, const struct lo
 
 /* ---- Starvation ---- */
 
-/* The waiter may be yielding when it becomes the oldest, then yields once for each patience that a
+/* The waiter may be yielding when it becomes the oldest, then yields once for each yield timeout that a
  * hold can outlast, and then the holders drain.  Each of these rounds lasts at most one hold time
  * plus its minimum yield. */
 static void check_starvation(struct fairness *f)
@@ -313,9 +316,9 @@ static void check_starvation(struct fairness *f)
         f->oldest_since_ns = f->now_ns;
     }
     uint64_t bound_ns = 2 * f->longest_hold_ns;
-    for (uint64_t ns = PATIENCE_NS; ns <= f->longest_hold_ns; ns *= 2) {
-        if (!oldest->uses_age || ns >= second_patience_ns(oldest))
-            bound_ns += f->longest_hold_ns + ns - PATIENCE_NS;
+    for (uint64_t ns = YIELD_TIMEOUT_NS; ns <= f->longest_hold_ns; ns *= 2) {
+        if (!oldest->uses_age || ns >= second_yield_timeout_ns(oldest))
+            bound_ns += f->longest_hold_ns + ns - YIELD_TIMEOUT_NS;
     }
     if (f->now_ns - f->oldest_since_ns > bound_ns)
         fail(f, "the oldest waiter starves", oldest);

@@ -308,9 +308,9 @@ int run_acquire(struct run *r)
 {
     r->waits = !r->opt->quiet && (!r->lock->wait_given || r->lock->wait_ms > 0);
     if (r->waits)
-        (void)uv_timer_start(&r->patience, run_on_waiting, WAITING_MS, 0); /* Cannot fail. */
+        (void)uv_timer_start(&r->message_timer, run_on_waiting, WAITING_MS, 0); /* Cannot fail. */
     int code = acquire_them(r);
-    (void)uv_timer_stop(&r->patience);
+    (void)uv_timer_stop(&r->message_timer);
     r->waits = false;
     /* Wait until unwanted leases are released.  Unlike locks bound to the session, they would stay
      * held after this process exits. */

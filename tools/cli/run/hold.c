@@ -351,9 +351,9 @@ void run_release_and_close(struct run *r)
         return;
     }
     uv_update_time(&r->cli->loop);
-    (void)uv_timer_start(&r->patience, on_close_timeout, response_ms(r), 0); /* Cannot fail. */
+    (void)uv_timer_start(&r->message_timer, on_close_timeout, response_ms(r), 0); /* Cannot fail. */
     (void)cli_run(r->cli, &r->all_replied);
-    (void)uv_timer_stop(&r->patience);
+    (void)uv_timer_stop(&r->message_timer);
     if (r->timed_out)
         warn_not_released(r);
 }

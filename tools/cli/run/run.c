@@ -44,7 +44,7 @@ static void on_grace_end(struct boot_timer *timer)
     if (r->child.over)
         return;
     child_stop(&r->child, SIGKILL);
-    (void)uv_timer_start(&r->patience, on_late, LATE_MS, LATE_MS); /* Cannot fail. */
+    (void)uv_timer_start(&r->message_timer, on_late, LATE_MS, LATE_MS); /* Cannot fail. */
     cli_report("the grace period has ended; SIGKILL sent to %s%s",
                r->child.ended ? "the descendants of " : "", r->command[0]);
 }
@@ -52,7 +52,7 @@ static void on_grace_end(struct boot_timer *timer)
 static void begin_grace(struct run *r)
 {
     child_begin_grace(&r->child);
-    (void)uv_timer_stop(&r->patience);
+    (void)uv_timer_stop(&r->message_timer);
     uint64_t end_ns = run_hold_grace_end_boot_ns(r);
     r->grace = (struct boot_timer){.cb = on_grace_end, .arg = r};
     boot_timer_set(client_timers(r->cli->client), &r->grace, end_ns);
@@ -84,7 +84,7 @@ void run_lose(struct run *r, const char *why)
     if (r->cli->grace_ms != 0)
         begin_grace(r);
     else
-        (void)uv_timer_start(&r->patience, on_late, LATE_MS, LATE_MS); /* Cannot fail. */
+        (void)uv_timer_start(&r->message_timer, on_late, LATE_MS, LATE_MS); /* Cannot fail. */
     if (!is_signaled)
         child_stop(&r->child, number);
     char *names = names_and_tokens(r);
@@ -351,10 +351,10 @@ static int run_it(struct run *r, bool *ret_ran)
     if (error < 0)
         (void)cli_fail(0, "%s: %s", r->command[0], strerror(-error));
     if (!r->lost)
-        (void)uv_timer_start(&r->patience, on_left, LEFT_MS, 0); /* Cannot fail. */
+        (void)uv_timer_start(&r->message_timer, on_left, LEFT_MS, 0); /* Cannot fail. */
     while (!r->child.over && !r->gave_up)
         (void)uv_run(&cli->loop, UV_RUN_ONCE);
-    (void)uv_timer_stop(&r->patience);
+    (void)uv_timer_stop(&r->message_timer);
     (void)uv_prepare_stop(&r->publish);
     boot_timer_stop(client_timers(cli->client), &r->grace);
     boot_timer_stop(client_timers(cli->client), &r->limit);
@@ -502,11 +502,11 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
         code = cli_fail(EXIT_OS, "cannot set up signal handling: %s", strerror(-error));
     if (code == EXIT_DONE) {
         (void)uv_timer_init(&cli->loop, &r.retry); /* Cannot fail. */
-        (void)uv_timer_init(&cli->loop, &r.patience);
+        (void)uv_timer_init(&cli->loop, &r.message_timer);
         (void)uv_timer_init(&cli->loop, &r.renew_timer);
         (void)uv_timer_init(&cli->loop, &r.service);
         (void)uv_prepare_init(&cli->loop, &r.publish);
-        r.retry.data = r.patience.data = r.renew_timer.data = r.publish.data = &r;
+        r.retry.data = r.message_timer.data = r.renew_timer.data = r.publish.data = &r;
         r.child.state->command_only = r.opt->command_only;
         r.child.loss_signal = loss_signal(&r);
         cli->own_signals = true;
@@ -522,7 +522,7 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
         uv_close((uv_handle_t *)&r.service, NULL);
         uv_close((uv_handle_t *)&r.publish, NULL);
         uv_close((uv_handle_t *)&r.retry, NULL);
-        uv_close((uv_handle_t *)&r.patience, NULL);
+        uv_close((uv_handle_t *)&r.message_timer, NULL);
         run_hold_deinit(&r);
         cli_disconnect(cli); /* The client's callbacks use `r`, so close the client first. */
         child_deinit(&r.child);

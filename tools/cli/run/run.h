@@ -305,7 +305,7 @@ struct run {
     struct child child;
     uv_timer_t retry; /* Retries the query that checks whether the locks are still held. */
     /* Delays messages about a busy lock or about processes that have not exited. */
-    uv_timer_t patience;
+    uv_timer_t message_timer;
     uv_timer_t service;      /* See service_begin_wait(). */
     uv_prepare_t publish;    /* Tells the guard the deadlines before the loop blocks. */
     struct boot_timer grace; /* Fires when the grace period ends. */

@@ -110,7 +110,7 @@ void run_on_waiting(uv_timer_t *timer)
 
 void run_report_give_up(struct run *r)
 {
-    (void)uv_timer_stop(&r->patience);
+    (void)uv_timer_stop(&r->message_timer);
     query_holders(r, "gave up waiting for");
     (void)cli_run_for(r->cli, &r->has_holders, GIVE_UP_MS);
 }

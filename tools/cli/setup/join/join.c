@@ -447,15 +447,15 @@ static int return_as_node(const struct join *j)
     return code;
 }
 
-/* Join as a node.  @is_there: the host is already admitted, so only the remaining steps are run. */
-static int join_as_node(struct join *j, bool is_there)
+/* Join as a node.  @has_joined: the host is already admitted, so only the remaining steps are run. */
+static int join_as_node(struct join *j, bool has_joined)
 {
     if (j->renewal != NULL)
         return return_as_node(j);
     AUTO_BUF struct buf authority = BUF_INIT;
     json_auto_t *response = NULL;
     AUTO_FREE char *raft = NULL, *client = NULL;
-    if (!is_there) {
+    if (!has_joined) {
         RETURN_IF_FAILED(request_join(j, &response, &authority, &raft, &client));
         RETURN_IF_FAILED(write_node(response, &authority, raft, client, j->opt->standby));
         RETURN_IF_FAILED(start_new_node(j));
@@ -478,10 +478,10 @@ static int join_as_client(struct join *j, char **ret_clients)
     return EXIT_DONE;
 }
 
-static int join_as_mount(struct join *j, bool is_there)
+static int join_as_mount(struct join *j, bool has_joined)
 {
     AUTO_FREE char *clients = NULL;
-    if (!is_there)
+    if (!has_joined)
         RETURN_IF_FAILED(join_as_client(j, &clients));
     if (j->replaces_identity)
         host_mount_set_nodes(clients);
@@ -493,11 +493,11 @@ static int join_as_mount(struct join *j, bool is_there)
     return EXIT_DONE;
 }
 
-static int join_as_gateway(struct join *j, bool is_there)
+static int join_as_gateway(struct join *j, bool has_joined)
 {
     AUTO_FREE char *clients = NULL;
     bool has_config = access(HOST_GATEWAY_CONF, F_OK) == 0;
-    if (!is_there) {
+    if (!has_joined) {
         RETURN_IF_FAILED(join_as_client(j, &clients));
         RETURN_IF_FAILED(host_write_gateway(clients));
     }
@@ -515,7 +515,7 @@ static int join_as_gateway(struct join *j, bool is_there)
 
 /* Obtain a certificate with the invitation's names, and add them to `state`.  A gateway that has
  * joined before keeps its key. */
-static int request_names(struct join *j, bool is_there, json_t *state, char **ret_clients)
+static int request_names(struct join *j, bool has_joined, json_t *state, char **ret_clients)
 {
     AUTO_BUF struct buf authority = BUF_INIT;
     json_auto_t *response = NULL;
@@ -527,10 +527,10 @@ static int request_names(struct join *j, bool is_there, json_t *state, char **re
                         "cannot join through %s: an older version of 'holdfast cluster serve' runs "
                         "there.  Restart it, and create a new join token",
                         j->inviter);
-    bool is_same = is_there && strcmp(names, cert_string(state, "names")) == 0;
-    if (is_there && !is_same)
+    bool is_same = has_joined && strcmp(names, cert_string(state, "names")) == 0;
+    if (has_joined && !is_same)
         RETURN_IF_FAILED(cert_write(HOST_GATEWAY_TLS, "tls.crt", crt, 0644));
-    if (!is_there)
+    if (!has_joined)
         RETURN_IF_FAILED(write_certificate(response, "gateway", HOST_GATEWAY_TLS, &authority));
     if (!is_same)
         free_members(members_of(response, NULL, 0, ret_clients), NULL);
@@ -539,7 +539,7 @@ static int request_names(struct join *j, bool is_there, json_t *state, char **re
 }
 
 /* Repeating a completed join sends no request, so it also works after the token has expired. */
-static int join_as_https_gateway(struct join *j, bool is_there)
+static int join_as_https_gateway(struct join *j, bool has_joined)
 {
     struct invitation invitation;
     AUTO_FREE char *clients = NULL;
@@ -547,12 +547,12 @@ static int join_as_https_gateway(struct join *j, bool is_there)
     bool is_repeat = false;
     if (state == NULL)
         state = json_object();
-    for (unsigned i = 0; i < j->tokens.n && is_there; i++) {
+    for (unsigned i = 0; i < j->tokens.n && has_joined; i++) {
         invitation_set_name(&invitation, j->tokens.list[i].secret);
         is_repeat |= strcmp(cert_string(state, "invitation"), invitation.name) == 0;
     }
     if (!is_repeat) {
-        RETURN_IF_FAILED(request_names(j, is_there, state, &clients));
+        RETURN_IF_FAILED(request_names(j, has_joined, state, &clients));
         invitation_set_name(&invitation, j->token.secret);
         json_set_string(state, "invitation", invitation.name);
     }
@@ -623,20 +623,20 @@ static int join_with_token(struct join *j)
 {
     enum identity_kind kind = j->token.kind;
     bool is_node = kind == IDENTITY_NODE, is_mount = kind == IDENTITY_MOUNT;
-    bool is_there = join_is_complete(kind) && !j->replaces_identity;
+    bool has_joined = join_is_complete(kind) && !j->replaces_identity;
     if (j->replaces_identity)
         RETURN_IF_FAILED(give_up_identity(j));
-    else if (join_needs_renewal(&j->token, is_there))
+    else if (join_needs_renewal(&j->token, has_joined))
         RETURN_IF_FAILED(renew_certificates(j));
-    else if (is_there && join_is_barred(kind, NULL))
+    else if (has_joined && join_is_barred(kind, NULL))
         return join_fail_barred(kind);
-    if (is_there && host_identity_read(key_dir(j), &(struct identity){0}))
+    if (has_joined && host_identity_read(key_dir(j), &(struct identity){0}))
         /* Versions before 0.7.0 recorded no interfaces. */
         RETURN_IF_FAILED(host_identity_record(key_dir(j)));
-    return is_node             ? join_as_node(j, is_there)
-           : is_mount          ? join_as_mount(j, is_there)
-           : j->token.is_https ? join_as_https_gateway(j, is_there)
-                               : join_as_gateway(j, is_there);
+    return is_node             ? join_as_node(j, has_joined)
+           : is_mount          ? join_as_mount(j, has_joined)
+           : j->token.is_https ? join_as_https_gateway(j, has_joined)
+                               : join_as_gateway(j, has_joined);
 }
 
 int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, char **words)

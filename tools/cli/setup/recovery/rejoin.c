@@ -48,21 +48,21 @@ int join_query_members(struct cli *cli, const struct host_node *node, struct nod
     return is_member ? query_nodes_all(cli, "cluster", ret) : EXIT_DONE;
 }
 
-/* Set *ret_is_there if the node already belongs to the target cluster or is waiting to be added.
+/* Set *ret_is_member if the node already belongs to the target cluster or is waiting to be added.
  * In that case its data must be kept.
  *
  * Return: EXIT_REFUSED, after printing an error, if another member has the node's ID. */
 static int find_place(struct cli *cli,
                       const struct host_node *node,
                       const struct node_report *there,
-                      bool *ret_is_there)
+                      bool *ret_is_member)
 {
     struct nodes_report *s = query_nodes_at(cli, join_node_runs(node) ? node->client : "");
     const Hf__Status *own = s->nodes[0].status;
     const Hf__QueryReply *reply = there->reply;
     uint64_t cluster = own != NULL ? health_metric(own, "cluster_id") : 0;
-    *ret_is_there = own != NULL && (cluster == health_metric(there->status, "cluster_id") ||
-                                    s->nodes[0].reply->n_members == 0);
+    *ret_is_member = own != NULL && (cluster == health_metric(there->status, "cluster_id") ||
+                                     s->nodes[0].reply->n_members == 0);
     query_nodes_free(s);
     for (size_t i = 0; i < reply->n_members; i++) {
         const Hf__Member *m = reply->members[i];
@@ -74,7 +74,7 @@ static int find_place(struct cli *cli,
                             ", at %s: this host needs a join token and a new id ('holdfast cluster "
                             "invite node' there)",
                             node->id, m->raft_address);
-        *ret_is_there = true;
+        *ret_is_member = true;
     }
     return EXIT_DONE;
 }
@@ -200,7 +200,7 @@ static int move_node(struct cli *cli,
                      const struct node_report *there,
                      const char *address)
 {
-    bool is_there = false;
+    bool is_member = false;
     if (there->status == NULL && join_is_barred(IDENTITY_NODE, address))
         return join_fail_barred(IDENTITY_NODE);
     if (there->status == NULL)
@@ -208,8 +208,8 @@ static int move_node(struct cli *cli,
     else if (there->status->leader_id == 0)
         return cli_fail(EXIT_UNAVAILABLE, "the node at %s has no leader: %s", address,
                         there->status->reason);
-    RETURN_IF_FAILED(find_place(cli, node, there, &is_there));
-    if (!is_there)
+    RETURN_IF_FAILED(find_place(cli, node, there, &is_member));
+    if (!is_member)
         RETURN_IF_FAILED(change(cli, opt, node, there));
     return EXIT_DONE;
 }
