@@ -1,4 +1,4 @@
-/* Access to the tokens and keys that make_tokens.py generates for the tests of raftstore/auth. */
+/* Access to the tokens and keys that make_tokens.py generates for the tests of authentication. */
 #ifndef HOLDFAST_TESTS_UNIT_MADE_TOKENS_H
 #define HOLDFAST_TESTS_UNIT_MADE_TOKENS_H
 
