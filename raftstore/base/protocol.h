@@ -328,7 +328,7 @@ enum lock_outcome {
     LOCK_OUTCOME_SUCCEEDED = 1,
     LOCK_OUTCOME_FAILED = 2,
     LOCK_OUTCOME_EXITED = 256, /* Plus the command's exit status. */
-    /* A flag: the job was told to stop, so its exit status is no failure.  Messages have it in another
+    /* A flag: the job was told to stop, so its exit status is not a failure.  Messages have it in another
      * field, which version 0.6.0 ignores. */
     LOCK_OUTCOME_STOPPED = 1 << 16,
 };

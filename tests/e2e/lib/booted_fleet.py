@@ -80,7 +80,7 @@ def ansible_versions():
     if not shutil.which("ansible-playbook"):
         raise Missing("ansible-core", "deploy")
     if not shutil.which("micromamba"):
-        print("there is no micromamba, so only this system's Ansible is tested")
+        print("micromamba is not installed, so only this system's Ansible is tested")
         return ["ansible-playbook"]
     other = "2.19" if Path("/etc/debian_version").read_text().startswith("12") else "2.14"
     return ["ansible-playbook", install("ansible-core=" + other, "python=3.11") + "/bin/ansible-playbook"]

@@ -106,7 +106,7 @@ def late_successor_keeps_the_lock_until_an_orphan_is_killed(s):
         wait_for("the signal", LIMIT_S, lambda: not is_working(shell))
         s.start_with(s.valid.replace("grace 2s", "grace 6s"), session_ttl="6s")
         subprocess.run(["flock", f"{s.dir}/late", "true"], check=True, timeout=LIMIT_S)
-        check(not is_working(orphan), "the orphan works beside the next holder")
+        check(not is_working(orphan), "the orphan still works after the next grant")
     s.process.terminate()
     s.process.wait(LIMIT_S)
 

@@ -347,7 +347,7 @@ struct run {
     unsigned n_verifying;   /* Number of queries in flight. */
     bool is_verified;       /* All queries have completed. */
     bool is_cut_off;        /* A query has timed out. */
-    bool is_releasing;      /* The check is a release, whose own event is no loss. */
+    bool is_releasing;      /* The check is a release, whose own event is not a loss. */
     bool was_taken;         /* Another client has broken or released a lock. */
     uint64_t kept_boot_ns;  /* The locks cannot expire before this time. */
     uint64_t least_boot_ns; /* End of the minimum hold time (--at-least). */

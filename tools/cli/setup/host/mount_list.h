@@ -30,7 +30,7 @@ void mount_list_read(struct mount_list *ret);
 void listed_mount_deinit(struct listed_mount *m);
 void mount_list_deinit(struct mount_list *list);
 
-/* Run "systemctl VERB" for the mount's service.  Return: false if that fails, or there is no service. */
+/* Run "systemctl VERB" for the mount's service.  Return: false if that fails, or without a service. */
 bool mount_unit_control(const struct listed_mount *m, const char *verb);
 
 /* ---- other_mounts.c: the mounts of this host's cluster, except /locks ---- */
