@@ -18,6 +18,7 @@ from cluster import Failed
 
 COMMENTS = {
     "host": "the machine where it is typed",
+    "directory": "the working directory, which an earlier block has entered",
     "file": "the text is first put into this file; a script (#!) can be run then",
     "background": "its last command is a daemon that runs on until the page ends",
     "status": "its exit status",
@@ -45,6 +46,7 @@ class Block:
     kind: str = ""
     text: str = ""
     host: str = "web1"
+    directory: str = ""
     file: str = ""
     background: bool = False
     status: int = 0

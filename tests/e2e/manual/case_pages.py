@@ -66,6 +66,8 @@ class Reader:
             return
         session = pages.commands(block.text, block.where) if block.kind == "console" else None
         text = pages.session_script(session) if session else "set -e; " + block.text
+        if block.directory:
+            text = f"cd {block.directory} || exit; {text}"
         output = tempfile.TemporaryFile("w+", errors="replace")
         before = machine.ears()
         command = machine.run(text, output)
