@@ -29,7 +29,7 @@ def main(t):
     with Machines(t, ["a", "b", "c", "web1"]) as machines:
         reader, typist = Reader(machines), Typist(t, machines)
         reader.run(SETUP)
-        reader.run(block("backup save"))
+        reader.run(block("backup save backup.tar.gz"))
         for host in ("a", "c"):
             typist.type(host, REINSTALL)
         reader.run(block("disable --now"))
