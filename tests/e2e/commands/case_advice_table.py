@@ -182,6 +182,13 @@ def revoked_root_certificate_is_replaced(op):
     op.type("a", "holdfast member list")
 
 
+def new_key_keeps_the_mount_options(op):
+    op.type(MOUNT, "echo 'ttl 77s' >>/etc/holdfast/mounts/locks.conf")
+    op.type("a", "holdfast cert revoke mount/web")
+    follow(op, MOUNT, op.expect_first(MOUNT, "revoked")[0]["remedy"])
+    until(op, MOUNT, "(set -C; : >/locks/options); grep -x ttl_ms=77000 /locks/options")
+
+
 def main(t):
     with Machines(t, ["a", "b", *HOSTS]) as machines:
         op = Operator(t, machines)
@@ -193,6 +200,7 @@ def main(t):
         for state, *causes in TABLE:
             print(state.__name__, flush=True)
             check_state(op, state, {host: cause for host, cause in zip(HOSTS, causes) if cause})
+        new_key_keeps_the_mount_options(op)
 
 
 if __name__ == "__main__":

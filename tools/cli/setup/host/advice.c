@@ -331,12 +331,12 @@ char *advice_new_key(enum identity_kind kind)
     struct buf out = BUF_INIT;
     bool is_mount = kind == IDENTITY_MOUNT;
     const char *conf = is_mount ? HOST_MOUNT_CONF : HOST_GATEWAY_CONF;
+    /* An edited configuration stays, because the jobs may rely on its `lost=`. */
+    bool moves_conf = is_mount ? host_mount_config_is_generated() : exists(conf);
     if (kind == IDENTITY_NODE)
         return advice_join_again();
-    buf_printf(
-        &out,
-        "stop the programs that use the %s, and move its key and configuration away:" ADVICE_RUN,
-        identity_kind_name(kind));
+    buf_printf(&out, "stop the programs that use the %s, and move its key%s away:" ADVICE_RUN,
+               identity_kind_name(kind), moves_conf ? " and configuration" : "");
     if (is_mount)
         add_unmount(&out);
     else
@@ -344,7 +344,7 @@ char *advice_new_key(enum identity_kind kind)
     buf_printf(&out,
                "mv %s %s" OLD_DIR ADVICE_TEXT "to join again with a new key, run this on a node, "
                "and the command that it prints here:" ADVICE_RUN "holdfast cluster invite %s",
-               is_mount ? HOST_MOUNT_TLS : HOST_GATEWAY_TLS, exists(conf) ? conf : "",
+               is_mount ? HOST_MOUNT_TLS : HOST_GATEWAY_TLS, moves_conf ? conf : "",
                identity_kind_name(kind));
     /* Without its names, an HTTPS gateway would return on loopback and without authentication. */
     json_t *state = is_mount ? NULL : cert_read_json(HOST_GATEWAY_TLS, JOIN_STATE_FILE);

@@ -224,6 +224,9 @@ bool host_is_mounted(void);
 int host_unmount_idle(const char *purpose);
 int host_unmount_dir(const char *dir, const char *purpose); /* Any mount, without its service. */
 
+/* Return true if the mount's configuration exists and has not been edited by hand. */
+bool host_mount_config_is_generated(void);
+
 /* Remove the mount's configuration, unless that was edited by hand. */
 void host_mount_remove_config(void);
 

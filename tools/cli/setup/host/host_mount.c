@@ -208,12 +208,16 @@ int host_unmount_idle(const char *purpose)
     return EXIT_DONE;
 }
 
+bool host_mount_config_is_generated(void)
+{
+    AUTO_FREE char *source = read_source();
+    return source != NULL;
+}
+
 void host_mount_remove_config(void)
 {
-    char *source = read_source();
-    if (source != NULL)
+    if (host_mount_config_is_generated())
         (void)unlink(HOST_MOUNT_CONF); /* Without a certificate, the file mounts nothing. */
-    free(source);
 }
 
 static void write_source(const char *source)
