@@ -78,7 +78,7 @@ custom_target(
 )
 
 doc = get_option('datadir') / 'doc/holdfast'
-install_data('../LICENSE', '../README.md', install_dir: doc)
+install_data('../HACKING.md', '../LICENSE', '../README.md', install_dir: doc)
 install_subdir('../docs', install_dir: doc)
 # The pages and files in packaging/ that the manual links to.
 install_data(
@@ -87,10 +87,15 @@ install_data(
   'automation/cloud-init.yaml',
   'automation/playbook.yml',
   'container/README.md',
+  'kubernetes/README.md',
+  'kubernetes/mount/README.md',
   'postgresql/README.md',
   'proxy/README.md',
   'proxy/haproxy.cfg',
   'proxy/nginx.conf',
+  'terraform/README.md',
+  'terraform/aws/README.md',
+  'terraform/azure/README.md',
   install_dir: doc / 'packaging',
   preserve_path: true,
 )
