@@ -12,7 +12,7 @@ import signal
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from client_drivers import GUIDE, ROOT, VERSION, Program, build_packages, install, make_repository, run
+from client_drivers import GO_MODULE, GUIDE, ROOT, VERSION, Program, build_packages, install, make_repository, run
 from client_examples import EXAMPLES, Candidate, build_program
 from cluster import check, equal, run_case
 from gateway_join import join_gateway
@@ -40,6 +40,14 @@ def check_installed_files(t, origin):
                  node / "node_modules/holdfast" / manifest["types"]):
         check(path.exists(), f"{path} was not installed")
     run(["node", "--input-type=module", "-e", 'import { Client } from "holdfast"'], node)
+
+
+def check_readmes(t):
+    """Each package describes itself with the guide's first program, which this test runs."""
+    for tag, path in (("python", f"python-package/holdfast_client-{VERSION}.dist-info/METADATA"),
+                      ("js", "node-package/node_modules/holdfast/README.md"),
+                      ("go", f"gopath/pkg/mod/{GO_MODULE}@v{VERSION}/README.md")):
+        equal(code_blocks(Path(t.directory, path).read_text(), tag), code_blocks(GUIDE, tag)[:1], f"examples in {path}")
 
 
 def check_election_guide(build, url):
@@ -91,6 +99,7 @@ def main(t):
             check_examples(language, driver.result(), gateway, machines["app"].host)
     for origin in ORIGINS:
         check_installed_files(t, origin)
+    check_readmes(t)
 
 
 if __name__ == "__main__":
