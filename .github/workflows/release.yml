@@ -188,3 +188,23 @@ jobs:
           packaging/release/notes "$GITHUB_REF_NAME" "$IMAGE" >notes.md
           gh release create "$GITHUB_REF_NAME" --verify-tag --title "Holdfast ${GITHUB_REF_NAME#v}" \
               --notes-file notes.md --latest="$NEWEST" release/*
+
+  go-module:
+    name: Tag the Go module
+    needs: release
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Push the tag
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          tag=$(packaging/release/go-module "$GITHUB_REF_NAME" "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY")
+          gh auth setup-git
+          git push origin "refs/tags/$tag"
