@@ -303,7 +303,7 @@ static void dial_next(struct proxy_connection *l, const char *why)
         if (l->took_spare)
             (void)send_hello(l, spare); /* Cannot fail for a running stream. */
         else
-            l->dial = dial_start(&l->proxy->hub, &a, PROXY_DIAL_MS, on_dialed, l);
+            l->dial = dial_start(&l->proxy->hub, &a, PROXY_DIAL_MS, false, on_dialed, l);
         return;
     }
     char text[600], *invalid = certificate_problem(l->proxy);

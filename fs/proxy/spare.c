@@ -63,7 +63,7 @@ void proxy_spare_prepare(struct proxy *r, const char *host, const char *address)
         return;
     (void)snprintf(spare->address, sizeof spare->address, "%s", address);
     spare->host = xstrdup(host);
-    spare->dial = dial_start(&r->hub, &a, PROXY_DIAL_MS, on_dialed, spare);
+    spare->dial = dial_start(&r->hub, &a, PROXY_DIAL_MS, false, on_dialed, spare);
 }
 
 struct stream *proxy_spare_take(struct proxy *r, const char *host, const char *address)

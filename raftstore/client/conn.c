@@ -496,7 +496,7 @@ struct client_conn *client_conn_new(const struct client_conn_config *config)
         if (config->tls != NULL)
             k->tls = tls_session_new(config->tls, TLS_CLIENT);
         k->reach = connector_start(config->loop, &k->address, (unsigned)config->connect_timeout_ms,
-                                   on_reached, k);
+                                   NULL, on_reached, k);
         return k;
     }
     k->error = connect_unix(k);

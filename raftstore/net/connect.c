@@ -30,6 +30,7 @@ struct connector {
     struct connect_attempt *tries[RESOLVER_ADDRESSES_MAX]; /* Non-NULL in state CANDIDATE_TRYING. */
     uint16_t port;
     unsigned timeout_ms;
+    void (*prepare)(int fd);
     uint64_t next_attempt_ms; /* When the next parallel attempt may start. */
     int status;               /* Error of the last failed attempt. */
     void (*cb)(void *arg, int status, int fd);
@@ -114,6 +115,8 @@ static int try_start(struct connector *r, unsigned at)
     int fd = socket(to->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return -errno;
+    if (r->prepare != NULL)
+        r->prepare(fd);
     if (connect(fd, &to->any, size) < 0 && errno != EINPROGRESS) {
         int error = errno;
         (void)close(fd);
@@ -207,6 +210,7 @@ static void on_resolved(void *arg, int status, const struct resolver_result *res
 struct connector *connector_start(uv_loop_t *loop,
                                   const struct address *address,
                                   unsigned timeout_ms,
+                                  void (*prepare)(int fd),
                                   void (*cb)(void *arg, int status, int fd),
                                   void *arg)
 {
@@ -215,6 +219,7 @@ struct connector *connector_start(uv_loop_t *loop,
     r->loop = loop;
     r->port = address->port;
     r->timeout_ms = timeout_ms;
+    r->prepare = prepare;
     r->cb = cb;
     r->arg = arg;
     (void)uv_timer_init(loop, &r->timer); /* Cannot fail. */

@@ -20,6 +20,7 @@ struct connector;
 /* Start connecting.
  * @address: host and port, not a Unix socket.  It is copied.
  * @timeout_ms: timeout for each address.
+ * @prepare: sets options on each socket before it connects; may be NULL.
  * @cb: called from the event loop, never from within these functions.  It gets status 0 and a
  * connected socket that it owns, for uv_tcp_open(); or, when no address is left, the last libuv
  * error and -1.
@@ -27,6 +28,7 @@ struct connector;
 struct connector *connector_start(uv_loop_t *loop,
                                   const struct address *address,
                                   unsigned timeout_ms,
+                                  void (*prepare)(int fd),
                                   void (*cb)(void *arg, int status, int fd),
                                   void *arg);
 

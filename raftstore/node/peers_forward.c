@@ -212,7 +212,7 @@ static void dial_queued(struct peers *p)
         p->n_opening++;
         if (!peers_channel_available(l) || now_ms >= l->channels_until_ms) {
             t->dialed_ms = now_ms;
-            t->dial = dial_start(p->config.hub, &t->address, PEERS_CONNECT_MS, on_dialed, t);
+            t->dial = dial_start(p->config.hub, &t->address, PEERS_CONNECT_MS, false, on_dialed, t);
         } else if (!greet_leader(t, peers_channel_open(l))) {
             tunnel_close(t);
         }

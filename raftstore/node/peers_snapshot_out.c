@@ -266,7 +266,7 @@ int peers_send_snapshot(struct peers *p,
     o->timer.data = o;
     p->n_open++;
     LIST_INSERT_HEAD(&p->snapshots_out, o, entry);
-    o->dial = dial_start(p->config.hub, &l->address, PEERS_CONNECT_MS, out_dialled, o);
+    o->dial = dial_start(p->config.hub, &l->address, PEERS_CONNECT_MS, false, out_dialled, o);
     return 0;
 }
 

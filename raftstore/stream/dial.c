@@ -97,6 +97,7 @@ static void dial_unix(uv_timer_t *timer)
 struct dial *dial_start(struct stream_hub *hub,
                         const struct address *address,
                         unsigned timeout_ms,
+                        bool resend_early,
                         void (*cb)(void *arg, int status, struct stream *s),
                         void *arg)
 {
@@ -110,7 +111,9 @@ struct dial *dial_start(struct stream_hub *hub,
     if (address->is_unix)
         (void)uv_timer_start(&d->timer, dial_unix, 0, 0);
     else
-        d->reach = connector_start(hub->loop, address, timeout_ms, on_tcp_connected, d);
+        d->reach =
+            connector_start(hub->loop, address, timeout_ms,
+                            resend_early ? stream_socket_resend_early : NULL, on_tcp_connected, d);
     return d;
 }
 

@@ -97,11 +97,13 @@ int uv_accept(uv_stream_t *server, uv_stream_t *client)
 struct dial *dial_start(struct stream_hub *hub,
                         const struct address *address,
                         unsigned timeout_ms,
+                        bool resend_early,
                         void (*cb)(void *arg, int status, struct stream *s),
                         void *arg)
 {
     struct dial *d = xcalloc(1, sizeof *d);
     (void)timeout_ms;
+    (void)resend_early;
     fuzz_require(address->host[0] != '\0', "dials nothing");
     fuzz_require(world.n_dials < DIALS_MAX, "dials too much");
     *d = (struct dial){hub, cb, arg};

@@ -86,7 +86,7 @@ static int dial(const struct join *j, int *ret_fd, char **ret_near)
     socklen_t size = sizeof own;
     char near[INET6_ADDRSTRLEN + 1];
     struct connector *r =
-        connector_start(&j->cli->loop, &j->token.address, CONNECT_MS, on_reached, &d);
+        connector_start(&j->cli->loop, &j->token.address, CONNECT_MS, NULL, on_reached, &d);
     (void)cli_run(j->cli, &d.done);
     connector_close(r);
     (void)uv_run(&j->cli->loop, UV_RUN_NOWAIT);
