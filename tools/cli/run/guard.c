@@ -189,8 +189,9 @@ static int lock_object(struct dl_phdr_info *object, size_t size, void *arg)
  * can then wait indefinitely.
  *
  * mlockall(2) would load all shared libraries, and exceeds an ordinary user's limit of 8 MiB.  Failures
- * are ignored, because a container may allow less than that. */
-static void resident_lock_memory(const void *shared, size_t size)
+ * are ignored, because a container may allow less than that.  The function must not be inlined, because
+ * `stack` stands for the frames of its caller's later calls. */
+__attribute__((noinline)) static void resident_lock_memory(const void *shared, size_t size)
 {
     char stack[STACK_BYTES] = "";
     (void)mallopt(M_MMAP_MAX, 0);
