@@ -219,6 +219,23 @@ def each_signal_arrives_once(row, target):
         cell.kill()
 
 
+def backlog_of_group_signals_arrives_once(row):
+    """A run that gets no CPU time falls behind by more signals than it reads at a time."""
+    cell = Cell(row, "handles", "--ttl 10m")
+    try:
+        cell.settle()
+        cell.cause("run", signal.SIGSTOP)
+        for _ in range(150):
+            cell.cause("group", signal.SIGRTMIN)
+        cell.cause("run", signal.SIGCONT)
+        cell.settle()
+        cell.cause("run", signal.SIGRTMIN)
+        cell.settle()
+        return None if len(cell.log()[1:]) == 151 else f"received {len(cell.log()[1:])} of 151 signals"
+    finally:
+        cell.kill()
+
+
 def exclusion_cells():
     """Every job gets the signals that cannot be caught, and the jobs share the others."""
     random, targets = rng("run_signals"), ("run", "group", *HELPERS)
@@ -277,6 +294,7 @@ def main(t):
     found = run_table(job_behaves_as_without_run, transparency_cells(), 12)
     found += run_table(each_signal_arrives_once, [(row, target) for row in ("plain", "nested")
                                                   for target in ("run", "group")], 4)
+    found += failures(backlog_of_group_signals_arrives_once, [("plain",), ("nested",)], 2)
     with memory_cells() as cells:
         found += run_table(job_never_works_beside_the_next_holder, cells + exclusion_cells(), 36)
     check(not found, "\n".join(["", *found]))

@@ -164,7 +164,7 @@ static bool read_own(const struct child *c, struct batch *b)
 
 void forward_read_signals(struct child *c)
 {
-    struct batch b = {0};
+    struct batch b = {.of_group = c->unread_of_group};
     char byte;
     bool asks = read_own(c, &b);
     asks = c->has_witness &&
@@ -177,6 +177,10 @@ void forward_read_signals(struct child *c)
             (void)setpgid(c->guard, c->guard);
         asks = read_own(c, &b);
     }
+    sigset_t unread = {0};
+    if (b.n_own == BATCH_MAX)
+        (void)sigpending(&unread);
+    (void)sigandset(&c->unread_of_group, &b.of_group, &unread);
     for (unsigned i = 0; i < b.n_own; i++) {
         struct signal_note s = {(int)b.own[i].ssi_signo, b.own[i].ssi_pid};
         on_signal(c, s, sigismember(&b.of_group, s.number), false);

@@ -199,14 +199,16 @@ struct child {
     sigset_t old_mask;
     struct sigaction old_child, old_pipe; /* Dispositions that the command gets back. */
     sigset_t ignored;                     /* At the start, as under nohup(1). */
-    struct job_state *state;              /* Shared with the guard. */
-    int loss_signal;                      /* What the guard sends at the locks' deadline. */
-    bool in_grace;                        /* The locks are lost, and SIGKILL is due or was sent. */
-    pid_t pid;                            /* 0 until the command is started. */
-    pid_t guard, witness;                 /* 0 before the start and once reaped. */
-    bool is_unguarded;                    /* The guard was killed, so the job is killed too. */
-    int error_fd;                         /* Carries the errno of a failed exec. */
-    unsigned n_stops; /* The stops of the command that this process has followed. */
+    /* Signals that the witness has reported, and that did not fit into the last batch. */
+    sigset_t unread_of_group;
+    struct job_state *state; /* Shared with the guard. */
+    int loss_signal;         /* What the guard sends at the locks' deadline. */
+    bool in_grace;           /* The locks are lost, and SIGKILL is due or was sent. */
+    pid_t pid;               /* 0 until the command is started. */
+    pid_t guard, witness;    /* 0 before the start and once reaped. */
+    bool is_unguarded;       /* The guard was killed, so the job is killed too. */
+    int error_fd;            /* Carries the errno of a failed exec. */
+    unsigned n_stops;        /* The stops of the command that this process has followed. */
     struct descendants descendants;
     bool ended; /* The command has exited. */
     bool over;  /* The command and, unless job_state.command_only, its descendants have exited. */
