@@ -428,7 +428,7 @@ bool job_note_close(struct heirs *heirs, uint32_t tid, bool is_thorough)
 
 uint64_t job_fork_stamp(void)
 {
-    uint64_t pid = job_origin_now(0).last_pid;
+    uint64_t pid = proc_last_pid();
     /* PIDs are reused, so the stamp also changes every second. */
     return pid != 0 ? pid << 32 | clock_mono_ns(clock_system()) / NS_PER_S : 0;
 }

@@ -87,6 +87,7 @@ struct process_table *process_table_new(void)
 {
     struct process_table *t = xcalloc(1, sizeof *t);
     proc_reserve();
+    proc_reserve_last_pid();
     return t;
 }
 
@@ -659,13 +660,8 @@ static bool is_in_exec(uint32_t pid)
 
 struct job_origin job_origin_now(uint32_t pid)
 {
-    char text[96];
     uint64_t ticks = process_seen_now(0).start - PROCESS_SEEN;
-    /* Not every kernel has the first file.  The second ends with the same number. */
-    if (proc_read(0, "../sys/kernel/ns_last_pid", text, sizeof text) <= 0)
-        (void)proc_read(0, "../loadavg", text, sizeof text);
-    const char *last = strrchr(text, ' ');
-    return (struct job_origin){ticks, (uint32_t)strtoul(last != NULL ? last : text, NULL, 10),
+    return (struct job_origin){ticks, proc_last_pid(),
                                pid != 0 ? process_job_of((struct process_id){pid, 0}).session : 0};
 }
 

@@ -12,6 +12,28 @@
 /* These are global because the descriptor limit is. */
 static bool has_reserve;
 static int reserve_fd = -1;
+static int last_pid_fd = -1;
+
+static int open_last_pid(void)
+{
+    /* Not every kernel has the first file.  The second ends with the same number. */
+    int fd = open("/proc/sys/kernel/ns_last_pid", O_RDONLY | O_CLOEXEC);
+    return fd >= 0 ? fd : open("/proc/loadavg", O_RDONLY | O_CLOEXEC);
+}
+
+uint32_t proc_last_pid(void)
+{
+    char text[96];
+    int fd = last_pid_fd >= 0 ? last_pid_fd : open_last_pid();
+    if (fd < 0)
+        return 0;
+    ssize_t n = pread(fd, text, sizeof text - 1, 0);
+    if (fd != last_pid_fd)
+        (void)close(fd);
+    text[n > 0 ? n : 0] = '\0';
+    const char *last = strrchr(text, ' ');
+    return (uint32_t)strtoul(last != NULL ? last : text, NULL, 10);
+}
 
 static void fill_reserve(void)
 {
@@ -35,10 +57,19 @@ void proc_reserve(void)
     fill_reserve();
 }
 
+void proc_reserve_last_pid(void)
+{
+    if (last_pid_fd < 0)
+        last_pid_fd = open_last_pid();
+}
+
 void proc_unreserve(void)
 {
     has_reserve = false;
     free_reserve();
+    if (last_pid_fd >= 0)
+        (void)close(last_pid_fd);
+    last_pid_fd = -1;
 }
 
 static const char *path_of(uint32_t pid, const char *name, char path[PATH_BYTES])

@@ -30,6 +30,12 @@ enum proc_stat_field {
 void proc_reserve(void);
 void proc_unreserve(void);
 
+/* Return the PID that was last assigned in this PID namespace, or 0 if it is unknown. */
+uint32_t proc_last_pid(void);
+
+/* Keep its file open until proc_unreserve().  Opening it costs several times as much as reading it. */
+void proc_reserve_last_pid(void);
+
 /* Read the start of a file as a string, which is empty after an error.
  * Return: its length, or a negative errno. */
 ssize_t proc_read(uint32_t pid, const char *name, char *text, size_t size);
