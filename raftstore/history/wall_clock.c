@@ -15,6 +15,7 @@
 struct segment {
     uint64_t first_ns, last_ns;
     uint64_t offset_ns; /* Wall-clock time minus cluster time, modulo 2^64. */
+    uint64_t slack_ns; /* If the logged clock was wrong, the true offset can be this much larger. */
 };
 
 void wall_clock_add(struct history_db *d, uint64_t stamp_ns, uint64_t wall_ns)
@@ -55,9 +56,23 @@ static void correct(struct segment *all, size_t n, uint64_t reader_offset_ns)
     while (contradict(right, trusted))
         right++;
     for (struct segment *s = all; s < all + n; s++) {
-        if (contradict(right, s) || (s < trusted && contradict(s, trusted)))
+        if (contradict(right, s) || (s < trusted && contradict(s, trusted))) {
             s->offset_ns = right->offset_ns;
+            s->slack_ns = TOLERANCE_NS;
+        }
         right = s;
+    }
+}
+
+/* Cluster time may have paused before a wrong segment.  Only the next right clock limits that pause. */
+static void widen_slack(struct segment *all, size_t n, uint64_t reader_offset_ns)
+{
+    uint64_t next_offset_ns = reader_offset_ns;
+    while (n-- > 0) {
+        if (all[n].slack_ns == 0)
+            next_offset_ns = all[n].offset_ns;
+        else
+            all[n].slack_ns += (uint64_t)MAX((int64_t)(next_offset_ns - all[n].offset_ns), 0);
     }
 }
 
@@ -78,7 +93,9 @@ static const struct segment *segments(struct history_db *d, size_t *ret_n)
         }
         s.last_ns = UINT64_MAX;
         buf_add(&d->segments, &s, sizeof s);
-        correct((void *)d->segments.data, d->segments.size / sizeof s, (uint64_t)d->wall_offset_ns);
+        size_t n = d->segments.size / sizeof s;
+        correct((void *)d->segments.data, n, (uint64_t)d->wall_offset_ns);
+        widen_slack((void *)d->segments.data, n, (uint64_t)d->wall_offset_ns);
     }
     *ret_n = d->segments.size / sizeof(struct segment);
     return (const void *)d->segments.data;
@@ -101,10 +118,11 @@ static uint64_t stamp_in(const struct segment *s, uint64_t wall_ns)
 
 uint64_t wall_clock_first_stamp(struct history_db *d, uint64_t wall_ns)
 {
-    const struct segment *s = segments(d, &(size_t){0});
-    while (stamp_in(s, wall_ns) > s->last_ns)
-        s++;
-    return MAX(stamp_in(s, wall_ns), s->first_ns);
+    for (const struct segment *s = segments(d, &(size_t){0});; s++) {
+        uint64_t stamp_ns = stamp_in(s, wall_ns - MIN(wall_ns, s->slack_ns));
+        if (stamp_ns <= s->last_ns)
+            return MAX(stamp_ns, s->first_ns);
+    }
 }
 
 uint64_t wall_clock_last_stamp(struct history_db *d, uint64_t wall_ns)

@@ -78,7 +78,8 @@ static void filter_page(const struct lock_table *table,
             m->ending = LOCK_ENDING_NONE;
             m->end_ns = page->now_ns;
         }
-        if (m->end_ns < q->since_ns || !may_read(table, access, q, pack_bytes(m->path)))
+        if ((m->ending == LOCK_ENDING_UNKNOWN && m->end_ns < q->since_ns) ||
+            !may_read(table, access, q, pack_bytes(m->path)))
             continue;
         if (q->public_only && !is_public(table, m)) {
             m->note.len = 0;

@@ -68,6 +68,7 @@ def wrong_clock_hides_no_hold(c):
     make_leader(c, c.nodes[1])
     hold("before")
     c.nodes[2].kill()
+    time.sleep(0.6)  # Cluster time omits this idle period, and the next leader's clock cannot tell its length.
     make_leader(c, start(c.nodes[2], clock.env))
     hold("during")
     clock.set_wall(0)
