@@ -8,6 +8,7 @@ import functools
 import http.client
 import itertools
 import json
+import multiprocessing
 import os
 import random
 import shutil
@@ -30,6 +31,7 @@ from gateway import Gateway  # type: ignore[import]
 
 BEGIN = "<!-- tools/bench/peers --sick-nodes writes from here -->"
 WINDOW_S = 20
+PARALLEL_ROUNDS = 3  # A round mostly waits, and uses about a fifth of a core.
 PROBE_S = 0.05
 SIGNAL_S = 0.02  # A leader still accepts requests until it has handled its SIGTERM.
 VALUE_BYTES, N_VALUES = 16000, 300
@@ -268,6 +270,11 @@ def measure(service: type[Service], fault: str, build: str, problems: list[str])
         return []
 
 
+def measure_round(fault: str, build: str) -> tuple[list[Result], list[Result], list[str]]:
+    problems: list[str] = []
+    return measure(Holdfast, fault, build, problems), measure(Etcd, fault, build, problems), problems
+
+
 def cells(results: list[Result]) -> str:
     if not results:
         return "failed | failed"
@@ -283,8 +290,10 @@ def table(build: str, rounds: int, problems: list[str]) -> str:
     for fault in FAULTS:
         ours: list[Result] = []
         theirs: list[Result] = []
-        for _ in range(rounds):
-            ours += measure(Holdfast, fault, build, problems)
-            theirs += measure(Etcd, fault, build, problems)
+        with multiprocessing.get_context("fork").Pool(PARALLEL_ROUNDS) as pool:
+            for holdfast, etcd, failures in pool.starmap(measure_round, [(fault, build)] * rounds, chunksize=1):
+                ours += holdfast
+                theirs += etcd
+                problems += failures
         lines.append(f"| {fault} | {cells(ours)} | {cells(theirs)} |")
     return "\n".join(lines) + "\n"
