@@ -10,6 +10,7 @@
 #include "fs/loss/revalidate.h"
 #include "fs/sys/signaled.h"
 #include "raftstore/base/protocol.h"
+#include "raftstore/client/deadline.h"
 #include "raftstore/client/resume.h"
 #include "raftstore/wire/pack.h"
 
@@ -189,13 +190,17 @@ static void resume_signal(struct pass *pass, struct lock_owner *l)
 static void assume_orphans(struct pass *pass, struct lock_owner *l)
 {
     struct fs *fs = pass->fs;
+    struct client_info info = client_info(fs->client);
+    uint64_t lost_boot_ns = clock_boot_ns(clock_system());
+    if (info.session_deadline_boot_ns != 0 && info.session_deadline_boot_ns < lost_boot_ns)
+        lost_boot_ns = info.session_deadline_boot_ns;
+    uint64_t end_boot_ns = deadline_after_grace(lost_boot_ns, info.session_grace_ms);
     if (l->lost && l->n_successors > 0)
-        grace_begin(
-            fs, (struct grace_member){.uid = l->uid,
-                                      .job = l->successors[0].pid,
-                                      .cause = GRACE_SESSION,
-                                      .since = job_origin_now(0),
-                                      .end_boot_ns = client_session_grace_end_boot_ns(fs->client)});
+        grace_begin(fs, (struct grace_member){.uid = l->uid,
+                                              .job = l->successors[0].pid,
+                                              .cause = GRACE_SESSION,
+                                              .since = job_origin_now(0),
+                                              .end_boot_ns = end_boot_ns});
 }
 
 void lock_lost_restored(struct fs *fs)

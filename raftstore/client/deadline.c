@@ -2,10 +2,13 @@
 
 #include "raftstore/base/clock.h"
 
-#include <stdbool.h>
+#include <sys/param.h>
 
 #define DRIFT_DIVISOR  128u
 #define DRIFT_FIXED_NS (5 * NS_PER_MS)
+/* Killing the processes of many jobs takes time, and must finish before the locks expire. */
+#define KILL_DIVISOR 8u
+#define KILL_MAX_NS  (250 * NS_PER_MS)
 
 static __int128 promise(uint64_t sent_boot_ns, uint64_t stamp_ns)
 {
@@ -48,8 +51,15 @@ uint64_t deadline_before_grace(uint64_t end_boot_ns, uint64_t grace_ms)
     return end_boot_ns > grace_ns(grace_ms) ? end_boot_ns - grace_ns(grace_ms) : 1;
 }
 
+uint64_t deadline_after_grace(uint64_t deadline_boot_ns, uint64_t grace_ms)
+{
+    return deadline_boot_ns + grace_ns(grace_ms);
+}
+
 uint64_t deadline_grace_end(uint64_t deadline_boot_ns, uint64_t now_boot_ns, uint64_t grace_ms)
 {
-    bool late = deadline_boot_ns != 0 && deadline_boot_ns < now_boot_ns;
-    return (late ? deadline_boot_ns : now_boot_ns) + grace_ns(grace_ms);
+    uint64_t kill_ns = MIN(grace_ns(grace_ms) / KILL_DIVISOR, KILL_MAX_NS);
+    if (deadline_boot_ns == 0 || deadline_boot_ns >= now_boot_ns + kill_ns)
+        return now_boot_ns + grace_ns(grace_ms);
+    return deadline_after_grace(deadline_boot_ns, grace_ms) - kill_ns;
 }

@@ -31,10 +31,14 @@ uint64_t deadline_boot_ns(const struct deadline_pair *pair, uint64_t deadline_ns
  * boot becomes 1 (long past). */
 uint64_t deadline_before_grace(uint64_t end_boot_ns, uint64_t grace_ms);
 
+/* The inverse of deadline_before_grace(). */
+uint64_t deadline_after_grace(uint64_t deadline_boot_ns, uint64_t grace_ms);
+
 /* Return the end of the grace period of a hold that is lost at `now_boot_ns`.
  *
  * The period starts at the hold's deadline if that is earlier, because the cluster does not wait
- * for a client that notices the loss late.  It is shortened by the clock drift allowance.
+ * for a client that notices the loss late.  It is shortened by the clock drift allowance, and
+ * leaves the caller time to kill the holder before the hold expires.
  *
  * @deadline_boot_ns: 0 if the hold has none. */
 uint64_t deadline_grace_end(uint64_t deadline_boot_ns, uint64_t now_boot_ns, uint64_t grace_ms);

@@ -74,10 +74,22 @@ static void grace_period_starts_at_the_deadline_at_the_latest(void **state)
 {
     uint64_t end = 100 * NS_PER_S, lost = deadline_before_grace(end, 5000);
     (void)state;
-    assert_int_equal(deadline_grace_end(lost, lost, 5000), end);
-    assert_int_equal(deadline_grace_end(lost, lost + 60 * NS_PER_S, 5000), end);
+    assert_int_equal(deadline_after_grace(lost, 5000), end);
+    assert_int_equal(deadline_grace_end(lost, lost + 60 * NS_PER_S, 5000),
+                     deadline_grace_end(lost, lost, 5000));
     assert_int_equal(deadline_grace_end(lost, lost - NS_PER_S, 5000), end - NS_PER_S);
     assert_int_equal(deadline_grace_end(0, lost, 5000), end);
+}
+
+static void grace_period_leaves_time_to_kill_before_the_expiry(void **state)
+{
+    uint64_t end = 100 * NS_PER_S, lost = deadline_before_grace(end, 5000);
+    (void)state;
+    assert_int_equal(deadline_grace_end(lost, lost, 5000), end - 250 * NS_PER_MS);
+    assert_int_equal(deadline_grace_end(lost, lost - NS_PER_MS, 5000), end - 250 * NS_PER_MS);
+    lost = deadline_before_grace(end, 1024);
+    assert_int_equal(deadline_grace_end(lost, lost, 1024), end - 127 * NS_PER_MS);
+    assert_int_equal(deadline_grace_end(end, end, 0), end);
 }
 
 int main(void)
@@ -89,6 +101,7 @@ int main(void)
         cmocka_unit_test(clock_pair_with_the_latest_deadline_is_kept),
         cmocka_unit_test(grace_period_does_not_move_the_loss),
         cmocka_unit_test(grace_period_starts_at_the_deadline_at_the_latest),
+        cmocka_unit_test(grace_period_leaves_time_to_kill_before_the_expiry),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

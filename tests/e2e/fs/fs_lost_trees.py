@@ -69,7 +69,8 @@ class Tree(contextlib.ExitStack):
 
     def take_over(self):
         fcntl.flock(self.other.open("job", os.O_RDWR | os.O_CREAT), fcntl.LOCK_EX)
-        assert not self.working_members(), f"{self.name}: {self.working_members()} work beside the next holder"
+        working = self.working_members()
+        assert not working, f"{self.name}: {working} work beside the next holder"
 
 
 def random_tree(race, seed):

@@ -302,8 +302,7 @@ static void check_by_release(struct run *r)
 
 bool run_hold_was_taken(struct run *r)
 {
-    uint64_t end_ns = run_hold_deadline_boot_ns(r);
-    r->kept_boot_ns = deadline_grace_end(end_ns, end_ns, r->cli->grace_ms);
+    r->kept_boot_ns = deadline_after_grace(run_hold_deadline_boot_ns(r), r->cli->grace_ms);
     /* Each release records the job's result, which the loss of another lock would change. */
     if (run_uses_leases(r) || r->grant.n > 1)
         check_by_query(r);
