@@ -98,23 +98,30 @@ def crowd(host: Host) -> Iterator[None]:
         yield
 
 
+def sample_in_turn(hosts: list[Host], rounds: int) -> None:
+    for i in range(rounds):
+        for host in hosts[::-1] if i % 2 else hosts:  # ABBA order cancels out drift.
+            host.sample()
+
+
+def cell(row: str, *hosts: Host) -> str:
+    idle, crowded = (statistics.median(host.samples[row]) for host in hosts)
+    return f"{idle:.0f} / {crowded:.0f} ({crowded / idle:.2f})"
+
+
 def compare(options: argparse.Namespace) -> list[str]:
     """Print the table, and return any errors."""
     problems: list[str] = []
-    cells: dict[str, list[str]] = {row: [] for row in ROWS if row in options.rows}
-    for build in (options.baseline, options.build):
-        with harness.workspace(build, options.dir, problems) as t:
-            cluster = t.cluster(3).start()
-            hosts = [Host(cluster, name, options) for name in ("idle", "crowded")]
-            for _ in range(options.rounds):
-                hosts[0].sample()
-            with crowd(hosts[1]):
-                for _ in range(options.rounds):
-                    hosts[1].sample()
-            for row, texts in cells.items():
-                idle, crowded = (statistics.median(host.samples[row]) for host in hosts)
-                texts.append(f"{idle:.0f} / {crowded:.0f} ({crowded / idle:.2f})")
+    with contextlib.ExitStack() as stack:
+        clusters = [stack.enter_context(harness.workspace(build, options.dir, problems)).cluster(3).start()
+                    for build in (options.baseline, options.build)]
+        idle, crowded = ([Host(cluster, name, options) for cluster in clusters] for name in ("idle", "crowded"))
+        sample_in_turn(idle, options.rounds)
+        for host in crowded:
+            stack.enter_context(crowd(host))
+        sample_in_turn(crowded, options.rounds)
     print("\n| daemon CPU per call, us: idle / crowded host (ratio) | baseline | build |\n|---|--:|--:|")
-    for row, texts in cells.items():
-        print(f"| {ROWS[row]} | {' | '.join(texts)} |", flush=True)
+    for row, title in ROWS.items():
+        if row in options.rows:
+            print(f"| {title} | {' | '.join(cell(row, *hosts) for hosts in zip(idle, crowded))} |", flush=True)
     return problems
