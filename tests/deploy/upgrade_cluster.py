@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A loaded cluster keeps its locks and waiters while its packages are upgraded and one node is rolled back.
+"""A loaded cluster keeps its locks, waiters and history while its packages are upgraded and one node is rolled back.
 
     upgrade_cluster.py BUILDDIR DIR
 
@@ -73,12 +73,36 @@ class Job:
         return self.read("out")
 
 
+class History:
+    """Each step adds a scheduled run, a failed run and an abandoned wait, and no earlier record may disappear."""
+
+    def __init__(self, admin):
+        self.admin, self.n_runs, self.tokens = admin, 0, set()
+        self.exists = succeeds(admin, "holdfast history")  # The old packages may predate it.
+
+    def listed(self, name):
+        return {record["token"] for record in query(self.admin, f"history {name} --limit 65535")["records"]}
+
+    def verify(self):
+        if not self.exists:
+            return
+        self.admin.run("holdfast run --at-least 10ms /locks/step -- true")
+        self.admin.run("holdfast run /locks/step -- false", status=1)
+        self.admin.run("flock --wait 1 /locks/queue true", status=1)
+        self.n_runs += 2
+        wait_for("a record of each run", 90, lambda: len(self.listed("step")) == self.n_runs, pause=0.5)
+        wait_for("all earlier records", 90, lambda: self.tokens <= self.listed(""), pause=0.5)
+        self.tokens = self.listed("")
+        self.admin.run("holdfast history --summary")
+
+
 class Workload:
     """Each kind of client on each host holds one lock, waits for a second, and repeatedly contends for a third."""
 
     def __init__(self, hosts, gateways):
         self.hosts, self.admin = hosts, hosts[0]
         self.holders, self.waiters, self.contenders = [], [], []
+        self.history = History(self.admin)
         self.admin.run("echo 0 >/locks/count")
         self.token = query(self.admin, "acquire queue --ttl 1h")["token"]
         for host in hosts:
@@ -96,7 +120,7 @@ class Workload:
 
     def tokens(self):
         return {lock["path"]: [hold["token"] for hold in lock["holds"]] for lock in query(self.admin, "ls")["locks"]
-                if lock["path"] not in ("contended", "count")}
+                if lock["path"] not in ("contended", "count", "step")}
 
     def queue(self):
         """Wait until every waiter is queued, and return the order of those that do not use HTTP.
@@ -116,6 +140,7 @@ class Workload:
         equal([job.name for job in self.holders if job.has_finished()], [], "holders that have exited")
         equal(self.tokens(), self.initial_tokens, "the fencing tokens of the held locks")
         equal(self.queue(), self.initial_queue, "the order of the waiters")
+        self.history.verify()
 
     def finish(self):
         self.admin.run(f"holdfast release queue --token {self.token}")
@@ -126,7 +151,8 @@ class Workload:
         equal({job.read("out") for job in self.waiters}, {"granted\n"}, "the output of the waiters")
         numbers = sorted(int(line) for job in self.contenders for line in job.read("out").split())
         equal(numbers, list(range(int(self.admin.read("/locks/count")))), "the values of the counter")
-        print(f"{len(self.holders)} holders, {len(self.waiters)} waiters, {len(numbers)} increments")
+        print(f"{len(self.holders)} holders, {len(self.waiters)} waiters, {len(numbers)} increments, "
+              f"{len(self.history.tokens)} history records")
 
 
 def install(host, age):
