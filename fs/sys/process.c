@@ -661,8 +661,8 @@ static bool is_in_exec(uint32_t pid)
 struct job_origin job_origin_now(uint32_t pid)
 {
     uint64_t ticks = process_seen_now(0).start - PROCESS_SEEN;
-    return (struct job_origin){ticks, proc_last_pid(),
-                               pid != 0 ? process_job_of((struct process_id){pid, 0}).session : 0};
+    pid_t session = pid != 0 ? getsid((pid_t)pid) : 0;
+    return (struct job_origin){ticks, proc_last_pid(), session > 0 ? (uint32_t)session : 0};
 }
 
 bool process_started_since(uint32_t pid, struct job_origin origin)
