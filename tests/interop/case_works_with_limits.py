@@ -20,6 +20,8 @@ FAIL = {
 TWICE = {
     "Proc::PID::File": [f"perl -e '{PID_FILE}'",
                         "start-stop-daemon --start --make-pidfile --pidfile /locks/pid --startas /usr/local/bin/work"],
+    # Like sudo in a terminal, setsid runs its command in a new session.
+    "sudo mkdir": ["until setsid --wait mkdir /locks/x.lock; do sleep 0.1; done; work"],
     "directory": ["flock -n /locks/directory work"],
 }
 
