@@ -16,6 +16,7 @@
 #include <string.h>
 
 #define PATHS_MAX 8u
+#define DOUBT_NS  (2 * NS_PER_S)
 #define SLACK_NS  (300 * NS_PER_MS) /* Allowed delay between a timeout and its callback. */
 
 struct hold {
@@ -35,6 +36,7 @@ struct hold {
     uint64_t kept_ttl_ms;       /* The TTL, if only the library has renewed the lease; else 0. */
     uint64_t valid_ns;          /* Local time until which the lease lasts without a renewal. */
     bool in_doubt;              /* Events were missed, so the cluster must be queried. */
+    uint64_t doubt_ns;          /* Since when. */
 };
 
 /* A command or query that awaits its response. */
@@ -154,8 +156,11 @@ static void on_gap(void *arg)
 {
     struct app *a = arg;
     world_trace(a->site.world, "app %u missed events", a->site.number);
-    for (unsigned i = 0; i < a->n_paths; i++)
-        a->holds[i].in_doubt = a->holds[i].token != 0;
+    for (struct hold *h = a->holds; h < a->holds + a->n_paths; h++) {
+        if (!h->in_doubt)
+            h->doubt_ns = now_ns(a);
+        h->in_doubt = h->token != 0;
+    }
 }
 
 /* ---- Operations -------------------------------------------------------------------------- */
@@ -412,6 +417,8 @@ static void look(struct hold *h)
     q.path = (ProtobufCBinaryData){strlen(path), (uint8_t *)path};
     o->acked_index = world_acked_index(a->site.world);
     o->token = app_believes(a, h->path).token;
+    if (h->in_doubt)
+        world_trace(a->site.world, "app %u verifies job%u", a->site.number, h->path);
     if (client_query(a->client, &q, timeout_ms, false, on_reply, o) < 0)
         world_fail(a->site.world, "app %u: client_query fails", a->site.number);
 }
@@ -520,6 +527,15 @@ static void act(struct app *a)
     }
 }
 
+/* act() may never choose a hold that is in doubt, but check_heard() expects a timely query. */
+static void verify_old_doubts(struct app *a)
+{
+    for (struct hold *h = a->holds; h < a->holds + a->n_paths; h++) {
+        if (h->in_doubt && h->token != 0 && now_ns(a) > h->doubt_ns + DOUBT_NS)
+            look(h);
+    }
+}
+
 static void give_back(struct app *a)
 {
     for (unsigned i = 0; i < a->n_paths; i++) {
@@ -558,6 +574,7 @@ void app_think(struct app *a)
         give_back(a);
         return;
     }
+    verify_old_doubts(a);
     if (world_chance(w, 700))
         act(a);
 }
