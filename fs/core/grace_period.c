@@ -32,7 +32,8 @@ static void pack(const struct saved *s, struct buf *out)
     Saved__Origin since = saved_origin(k->m.since);
     m.process = &process;
     m.uid = k->m.uid;
-    m.end_boot_ns = k->m.end_boot_ns;
+    /* A kill that was sent is saved as overdue, so that a successor repeats it. */
+    m.end_boot_ns = k->m.end_boot_ns != UINT64_MAX ? k->m.end_boot_ns : 1;
     m.session = k->m.cause == GRACE_SESSION;
     m.since = &since;
     m.job = k->m.job;
@@ -97,10 +98,12 @@ static void kill_send(struct pending_kill *k)
                                       .visit = kill_member,
                                       .track = follows ? follow_member : NULL});
     fs->grace.on_kill(fs, k->m.since);
-    if (follows)
+    if (follows) {
         k->m.end_boot_ns = UINT64_MAX;
-    else
+        saved_changed(&fs->saved, &k->saved);
+    } else {
         kill_cancel(k);
+    }
 }
 
 static void on_timer(struct boot_timer *timer)

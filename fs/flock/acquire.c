@@ -80,6 +80,7 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     lease_ref(lease);
     r->lease = lease;
     r->lock_owner->origin = lease->origin;
+    lock_owner_changed(r->lock_owner);
     leases_leaving(lease);
     if (r->handle->lease == lease)
         referent_apply(r->handle, ON_CONVERT);
@@ -238,8 +239,10 @@ struct lock_request *lock_request_new(struct fs *fs)
 
 void lock_request_join(struct lock_request *r, struct lock_owner *l)
 {
-    if (l->ranges.n == 0 && TAILQ_EMPTY(&l->requests) && !r->may_hold)
+    if (l->ranges.n == 0 && TAILQ_EMPTY(&l->requests) && !r->may_hold) {
         l->origin = (struct job_origin){0}; /* A new job begins. */
+        lock_owner_changed(l);
+    }
     r->lock_owner = l;
     lock_owner_ref(l);
     TAILQ_INSERT_TAIL(&l->requests, r, link);

@@ -152,6 +152,7 @@ void job_signal_kill_overdue(struct fs *fs, struct job_origin since)
     LIST_FOREACH(h, &fs->handles, link) {
         if (h->kill_boot_ns != 0 && h->kill_boot_ns <= now_boot_ns) {
             h->kill_boot_ns = 0;
+            handle_changed(h);
             (void)signal_job(&s, &(struct lock_job){.origin = since, .uid = h->kill_uid}, h);
         }
     }
