@@ -253,6 +253,9 @@ static struct bytes last_name(struct bytes path)
 static struct change_key key_of_write(const struct lock_command *c)
 {
     const struct bytes none = bytes_str("");
+    /* A chmod that turns a lease into a file carries the text of writes that have been counted. */
+    if ((c->flags & LOCK_F_LEAVE) != 0 && (c->flags & LOCK_F_CUT) != 0)
+        return key_of(CHANGE_NONE, none, none);
     if (c->note.size > 0)
         return key_of(CHANGE_WRITE, c->note, none);
     if ((c->flags & LOCK_F_CREATE) != 0)
