@@ -76,15 +76,30 @@ static struct inode *directory_of(struct fs *fs, fuse_ino_t parent, const char *
     return i;
 }
 
+static bool is_open(const struct inode *i)
+{
+    return i != NULL && i->n_open > 0;
+}
+
+/* Return true if a process has opened the name of a probe since the mount chose it for eviction. */
+static bool is_reopened(struct fs *fs, const struct notice *probe)
+{
+    const struct lease *own = leases_find_live(&fs->leases, probe->path);
+    return is_open(inode_get(&fs->inodes, probe->number)) ||
+           is_open(inode_free_lock_at(&fs->inodes, probe->path)) ||
+           (own != NULL && is_open(inode_of_lease(&fs->inodes, own->token)));
+}
+
 void inotify_reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fuse_request_fs(req);
     const struct notice *n = inotify_thread_current(fs->inotify_thread);
     if (parent == INODE_ROOT && strcmp(name, inotify_thread_secret(fs->inotify_thread)) == 0) {
         (void)fs_reply_err(req, INOTIFY_THREAD_SECRET_ERRNO);
+    } else if (n != NULL && n->type == NOTICE_PROBE && names(fs, parent, name, n->path)) {
+        (void)fs_reply_err(req, is_reopened(fs, n) ? INOTIFY_THREAD_KEEP_ERRNO : ENOENT);
     } else if (n != NULL && names(fs, parent, name, n->path)) {
-        bool gone =
-            n->type == NOTICE_CREATED || n->type == NOTICE_PROBE || inotify_is_obsolete(fs, n);
+        bool gone = n->type == NOTICE_CREATED || inotify_is_obsolete(fs, n);
         struct inode *i = gone ? NULL : subject(fs, n);
         if (i == NULL) {
             (void)fs_reply_err(req, ENOENT);

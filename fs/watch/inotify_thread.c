@@ -135,7 +135,7 @@ static int replay(const struct inotify_thread *t, int root, const struct notice 
     if (error == 0 && n->to != NULL && (to = open_directory(root, n->to)) < 0)
         error = -to;
     if (error == 0 && change(directory, to, n) < 0)
-        error = errno;
+        error = n->type == NOTICE_PROBE && errno == INOTIFY_THREAD_KEEP_ERRNO ? ENOENT : errno;
     if (to >= 0)
         (void)close(to);
     if (directory >= 0)

@@ -93,6 +93,10 @@ void inotify_thread_renamed(
  * Return: false if the probe queue is full. */
 bool inotify_thread_probe(struct inotify_thread *n, const char *path, uint64_t number);
 
+/* The reply to the probe of an open file, which /proc must not show as deleted.  It is the only error
+ * after which every kernel keeps the name.  The probe's result is still ENOENT. */
+#define INOTIFY_THREAD_KEEP_ERRNO ENOMEM
+
 /* Return true if `thread_id` is the inotify thread. */
 bool inotify_thread_is_caller(const struct inotify_thread *n, pid_t thread_id);
 

@@ -3,10 +3,13 @@ import ctypes
 import fcntl
 import os
 import socket
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 from cluster import wait_for
+from fs_only_files import wait_evicted
 from gate import gated
-from mountlib import fails
+from mountlib import acquire, fails
 from races import attempt, check_all
 
 OPTIONS = None
@@ -86,9 +89,27 @@ def test_unlock_does_not_keep_a_truncating_open_from_storing_its_file():
 
 
 def test_open_name_keeps_its_path():
-    with gated("dircache=1h") as (m, other, _gate):
-        use(m, other, "job")
-        fd = lock(m.path("job"))
-        assert os.stat(m.path("job")).st_ino == os.fstat(fd).st_ino
-        assert os.readlink(f"/proc/self/fd/{fd}") == m.path("job")
-        os.close(fd)
+    """The mount evicts a closed name after 50 ms.  Here, each eviction runs after the name has been opened again."""
+    with gated("dircache=1h,timeout=60s") as (m, other, gate), ThreadPoolExecutor() as pool:
+        os.mkdir(other.path("d"))
+        for name in ("d/file", "d/last"):
+            with open(other.path(name), "wb") as file:
+                file.write(b"text")
+        os.stat(m.path("d"))
+        # Each eviction starts with a lookup in the root directory, which this mkdir keeps locked.
+        gate.pause_queries("blocker")
+        blocker = pool.submit(os.mkdir, m.path("blocker"))
+        wait_for(lambda: gate.paused)
+        use(m, other, "d/job")
+        use(m, other, "d/lease")
+        os.close(os.open(m.path("d/file"), os.O_RDONLY))
+        time.sleep(0.3)
+        opened = {"d/job": lock(m.path("d/job")), "d/lease": acquire(m.path("d/lease")),
+                  "d/file": os.open(m.path("d/file"), os.O_RDONLY)}
+        gate.resume()
+        blocker.result()
+        wait_evicted(m.path("d/last"))
+        for name, fd in opened.items():
+            assert os.stat(m.path(name)).st_ino == os.fstat(fd).st_ino
+            assert (shown := os.readlink(f"/proc/self/fd/{fd}")) == m.path(name), shown
+            os.close(fd)
