@@ -154,6 +154,11 @@ def observe(row, mode, target, event, options):
         check(cell.worker is not None, f"the job did not start: {cell.status}")
         cell.settle()
         cell.cause(target, event)
+        if event in KEYS:
+            cell.wait_for_echo()
+        elif options and (event == "hang-up" or target == "run" and event in TERMINATIONS):
+            # run sleeps before it forwards this signal, so the job can look settled without it.
+            wait_for(lambda: cell.log()[1:] or cell.worker not in cell.processes())
         cell.settle()
         if event == "Ctrl-Z":
             seen["suspended"] = cell.poll(), read(f"/proc/{cell.worker}/stat").rpartition(")")[2].split()[0]

@@ -82,6 +82,11 @@ class Job:
     def type(self, key):
         os.write(self.keyboard, key)
 
+    def wait_for_echo(self):
+        """Wait until a typed control key has taken effect.  A kernel thread handles it, which settle() cannot see."""
+        wait_for(lambda: self.poll() is not None or
+                 select.select([self.keyboard], [], [], 0)[0] and b"^" in os.read(self.keyboard, 4096))
+
     def hang_up(self):
         os.close(self.keyboard)
 
