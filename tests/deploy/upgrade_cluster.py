@@ -78,7 +78,7 @@ class History:
 
     def __init__(self, admin):
         self.admin, self.n_runs, self.tokens = admin, 0, set()
-        self.exists = succeeds(admin, "holdfast history")  # The old packages may predate it.
+        self.exists = succeeds(admin, "holdfast history --help")  # The old packages may predate it.
 
     def listed(self, name):
         return {record["token"] for record in query(self.admin, f"history {name} --limit 65535")["records"]}
