@@ -70,7 +70,7 @@ class Tree(contextlib.ExitStack):
     def take_over(self):
         fcntl.flock(self.other.open("job", os.O_RDWR | os.O_CREAT), fcntl.LOCK_EX)
         working = self.working_members()
-        assert not working, f"{self.name}: {working} work beside the next holder"
+        assert not working, f"{self.name}: {working} still run after the next grant"
 
 
 def random_tree(race, seed):
