@@ -41,7 +41,8 @@ while True:
         print(errno.errorcode[e.errno], valid, flush=True)
         break
     valid = began
-    time.sleep(0.001)
+    # On an emulated kernel, a faster loop at real-time priority starves the nodes.
+    time.sleep(0.05 if "HOLDFAST_TEST_SLOW" in os.environ else 0.001)
 for call in (lambda: os.read(fd, 1), lambda: os.write(fd, b"x"), lambda: fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)):
     try:
         call()
