@@ -100,11 +100,16 @@ static void signal_run(void *arg, uint32_t pid, uint32_t uid)
 static void on_timer(uv_timer_t *timer)
 {
     struct host_shutdown *s = timer->data;
+    uint64_t begin_ms = uv_now(timer->loop);
     s->has_survivors = !s->fs->closed && signal_all(s->fs, s->kill_boot_ns);
     bool has_runs = !s->fs->closed && proxy_each_session(s->proxy, signal_run, s);
     if ((s->has_survivors || has_runs) &&
-        clock_boot_ns(clock_system()) < s->kill_boot_ns + KILL_MS * NS_PER_MS)
+        clock_boot_ns(clock_system()) < s->kill_boot_ns + KILL_MS * NS_PER_MS) {
+        /* A job needs the mount's replies to exit, so the passes may use only half of the time. */
+        uv_update_time(timer->loop);
+        (void)uv_timer_start(timer, on_timer, POLL_MS + uv_now(timer->loop) - begin_ms, 0);
         return;
+    }
     if (s->has_survivors || has_runs)
         LOG_WARN(
             "cannot end every job that holds a lock: a process is blocked, hidden, or belongs to "
@@ -137,7 +142,7 @@ static void on_query(uv_work_t *work, int status)
     s->kill_boot_ns = grace_ms != 0 ? clock_boot_ns(clock_system()) + grace_ms * NS_PER_MS
                                     : s->begin_boot_ns + TERM_MS * NS_PER_MS;
     (void)uv_timer_init(work->loop, &s->timer); /* Neither call can fail. */
-    (void)uv_timer_start(&s->timer, on_timer, 0, POLL_MS);
+    (void)uv_timer_start(&s->timer, on_timer, 0, 0);
 }
 
 void host_shutdown_begin(struct host_shutdown *s,
