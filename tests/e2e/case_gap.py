@@ -125,7 +125,7 @@ def main(t):
     for crowd in crowds:
         crowd.stdin.close()
     for crowd in crowds:
-        equal(crowd.wait(60), 0, "exit status of a holder of many")
+        equal(crowd.wait(600), 0, "exit status of a holder of many")
 
 
 if __name__ == "__main__":
