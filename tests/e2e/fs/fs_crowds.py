@@ -5,6 +5,7 @@ import os
 import re
 import select
 import threading
+import unittest
 
 from cluster import wait_for
 from fs_control import control
@@ -22,6 +23,11 @@ def number_in(path, key):
         return int(re.search(rf"(?m)^{key}[:=]\s*(\d+)", f.read())[1])
 
 
+def need_sendfile_from_the_page_cache():
+    if tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) < (6, 5):
+        raise unittest.SkipTest("before Linux 6.5, sendfile does not read the text that open has saved")
+
+
 def test_readers_of_a_control_file_share_one_saved_text(m):
     def saved_bytes():
         return 1024 * number_in(f"/proc/{m.daemon()}/status", "RssShmem")
@@ -36,6 +42,7 @@ def test_readers_of_a_control_file_share_one_saved_text(m):
 
 
 def test_shared_text_survives_a_crash_after_its_newest_reader_has_closed(m):
+    need_sendfile_from_the_page_cache()
     path = control(m, "status")
     with opened(path) as first, opened(path) as second:
         with opened(path):
@@ -47,6 +54,7 @@ def test_shared_text_survives_a_crash_after_its_newest_reader_has_closed(m):
 
 
 def test_older_reader_keeps_the_shared_text_through_several_crashes(m):
+    need_sendfile_from_the_page_cache()
     path = control(m, "status")
     with opened(path) as older:
         with opened(path):
