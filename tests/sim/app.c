@@ -36,7 +36,7 @@ struct hold {
     uint64_t kept_ttl_ms;       /* The TTL, if only the library has renewed the lease; else 0. */
     uint64_t valid_ns;          /* Local time until which the lease lasts without a renewal. */
     bool in_doubt;              /* Events were missed, so the cluster must be queried. */
-    uint64_t doubt_ns;          /* Since when. */
+    uint64_t doubt_ns;          /* The time at which `in_doubt` was set. */
 };
 
 /* A command or query that awaits its response. */

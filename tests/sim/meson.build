@@ -94,6 +94,7 @@ foreach name, args : {
   'sim-quick-distant-voter': ['--seeds', '9811829-9811829', '--lasting'],
   'sim-quick-missed-break': ['--seeds', '31000797-31000797'],
   'sim-quick-stored-draft': ['--seeds', '31001768-31001768', '--mounts'],
+  'sim-quick-renamed-link': ['--seeds', '31004320-31004320', '--mounts'],
   'sim-quick-pool-waiter': ['--seeds', '8602935-8602935', '--mounts'],
   'sim-quick-renamed-report': ['--seeds', '8604037-8604037', '--mounts'],
   'sim-quick-late-binding': ['--seeds', '8607416-8607416', '--mounts'],

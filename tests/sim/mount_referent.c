@@ -46,10 +46,11 @@ static void follow(struct referent *r, const struct fact *object, struct facts l
 {
     if (find(later, object->type, object->id) == NULL)
         r->ended |= object->type;
+    /* A lease that becomes a file keeps its token, or that of its first name, as the file's ID. */
     for (const struct fact *f = later.begin; f != later.end; f++) {
-        /* A lease that becomes a file keeps its token as the file's ID. */
-        if (f->id == object->id &&
-            (f->type == object->type || (object->type == FACT_LEASE && f->type == FACT_FILE)))
+        if ((f->type == object->type && f->id == object->id) ||
+            (object->type == FACT_LEASE && f->type == FACT_FILE &&
+             (f->id == object->id || f->id == object->file_token)))
             r->names |= f->name;
     }
 }

@@ -82,6 +82,7 @@ static bool visit_hold(void *arg, const struct lock_hold_view *h)
                              .kind = h->kind,
                              .is_shared = h->mode == LOCK_SHARED && h->limit == 0,
                              .follows = h->follows,
+                             .file_token = h->file_token,
                              .start = h->start,
                              .end = h->end});
     return true;

@@ -39,6 +39,7 @@ struct fact {
     bool follows; /* It is known to lock the file instead of the name. */
     bool is_old;  /* The waiter may have begun below feature level 4. */
     uint64_t start, end;
+    uint64_t file_token; /* For a link to a lease, the token of that lease; otherwise 0. */
 };
 
 struct facts {
