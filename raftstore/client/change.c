@@ -46,6 +46,11 @@ void commands_learn_index(struct client *c, uint64_t index)
         c->commands.index_max = index;
 }
 
+bool change_awaits_replay(const struct command *k)
+{
+    return k->unclaimed && k->is_change && k->call_id != 0;
+}
+
 /* ---- Order ---- */
 
 /* Renewals and cancels give up nothing, and must not wait for a change that the leader rejects. */
@@ -126,8 +131,9 @@ static bool may_rely_on_lock(const struct command *k)
 
 static void revoke_now(struct client *c, struct command *k)
 {
+    /* A change that awaits its replay is not sent.  The replay checks the caller's locks. */
     if (!k->is_change || k->op == LOCK_OP_CANCEL || k->state == COMMAND_ANSWERED ||
-        !may_rely_on_lock(k))
+        change_awaits_replay(k) || !may_rely_on_lock(k))
         return;
     change_revoke(c, k, -EAGAIN);
     k->deadline_ns = 0; /* The timer runs the callback. */

@@ -318,8 +318,10 @@ void commands_on_session_ended(struct client *c, uint64_t session_id)
     TAILQ_FOREACH_REVERSE_SAFE(k, &all->assigned, command_list, link, next) {
         if (k->session_id != session_id)
             continue;
-        if (!outlives_session(k) && (k->n_unresolved > 0 || k->state == COMMAND_QUEUED ||
-                                     k->op == LOCK_OP_CANCEL || k->orphan))
+        if (change_awaits_replay(k))
+            change_revoke(c, k, -ETIMEDOUT);
+        else if (!outlives_session(k) && (k->n_unresolved > 0 || k->state == COMMAND_QUEUED ||
+                                          k->op == LOCK_OP_CANCEL || k->orphan))
             continue;
         command_unassign(c, k);
         commands_set_state(c, k, COMMAND_UNSENT);
@@ -343,7 +345,7 @@ static struct command *first_unsent(struct client *c, uint64_t end)
     struct command *k;
     for (size_t i = 0; i < SEND_QUEUES; i++) {
         TAILQ_FOREACH(k, &c->commands.queues[i], link) {
-            if (k->id < end && !k->internal && !k->orphan)
+            if (k->id < end && !k->internal && !k->orphan && !change_awaits_replay(k))
                 return k;
         }
     }

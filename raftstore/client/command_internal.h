@@ -36,6 +36,10 @@ size_t change_pack_conditions(const struct client *c, const struct command *k, u
 /* Resend, in order, the commands that were early, up to the next pending change. */
 void changes_resend_early(struct client *c);
 
+/* Return true if the previous process sent this change for a call that has not been replayed yet.
+ * The client must remember such a change, or the replay would run it a second time. */
+bool change_awaits_replay(const struct command *k);
+
 /* Replace a change with a command that has no effect.
  * @status: what the caller gets if the change has certainly not run; otherwise it gets -ETIMEDOUT. */
 void change_revoke(struct client *c, struct command *k, int status);

@@ -258,7 +258,8 @@ static void take_command(struct client *c, const struct found_command *found)
     /* A release by token is still needed after its session has ended, because leases outlive
      * sessions. */
     bool outlives = command->op == LOCK_OP_RELEASE && command->token != 0;
-    if (k == NULL || (gone && !outlives)) {
+    bool awaits_replay = m->call_id != 0 && !m->orphan && !m->internal;
+    if (k == NULL || (gone && !outlives && !awaits_replay)) {
         /* Drop the command: its outcome can no longer be reported. */
         records_remove(c->config.records, &place);
         free(k);
@@ -283,6 +284,10 @@ static void take_command(struct client *c, const struct found_command *found)
     k->call_id = m->call_id;
     k->unclaimed = !m->orphan && !m->internal;
     c->resume.n_unclaimed += k->unclaimed;
+    if (change_awaits_replay(k) && (gone || k->op == LOCK_OP_CANCEL)) {
+        change_revoke(c, k, -ETIMEDOUT);
+        k->revoked_status = -ETIMEDOUT; /* The record of a revoked change has no status. */
+    }
     if ((k->orphan && !k->is_change) || k->undo || must_come_first(k))
         commands_bar_owner(c, k);
     if (k->waits && k->seq != 0)
@@ -389,14 +394,26 @@ void resume_on_answer(struct client *c, struct command *k, uint64_t granted_toke
     boot_timer_stop(&c->timers, &k->timer);
 }
 
+static bool is_of_call(const struct command *k, uint64_t call_id, uint32_t op)
+{
+    return k->unclaimed && k->call_id == call_id && (k->op == op || k->op == LOCK_OP_CANCEL);
+}
+
 uint64_t client_claimable_of_call(const struct client *c, uint64_t call_id, uint32_t op)
 {
     const struct command *k;
     if (c->resume.n_unclaimed == 0 || call_id == 0)
         return 0;
     TAILQ_FOREACH(k, &c->commands.changes, change_link) {
-        if (k->unclaimed && k->call_id == call_id && k->op == op)
+        if (is_of_call(k, call_id, op))
             return k->id;
+    }
+    for (size_t i = 0; i < SEND_QUEUES;
+         i++) { /* A change whose session has ended is unsent again. */
+        TAILQ_FOREACH(k, &c->commands.queues[i], link) {
+            if (is_of_call(k, call_id, op))
+                return k->id;
+        }
     }
     return 0;
 }

@@ -54,7 +54,8 @@ struct client_claimable {
  * Return: false at the end. */
 bool client_claimable_next(struct client *c, uint64_t after, struct client_claimable *ret);
 
-/* Return the handle of a call's unclaimed change (see client_command_for_call()), or 0. */
+/* Return the handle of a call's unclaimed change (see client_command_for_call()), or 0.  A revoked
+ * change matches every `op`, and fails with -ETIMEDOUT when it is claimed. */
 uint64_t client_claimable_of_call(const struct client *c, uint64_t call_id, uint32_t op);
 
 /* Claim a command that the previous process left pending. `cb` receives its outcome as if

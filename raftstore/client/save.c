@@ -81,10 +81,11 @@ void client_save_subscription(struct client *c)
 
 /* Return true if the command needs a crash-recovery record.  One that was never sent does not,
  * because its caller submits it again.  Renewals, releases, cancels and commands without a caller
- * always do, because nothing would resubmit them. */
+ * always do, because nothing would resubmit them.  So does a revoked change that may have run. */
 static bool is_needed(const struct command *k)
 {
-    return k->sent_boot_ns != 0 || k->class == CLIENT_UPKEEP || k->internal || k->orphan;
+    return k->sent_boot_ns != 0 || k->class == CLIENT_UPKEEP || k->internal || k->orphan ||
+           k->revoked_status == -ETIMEDOUT;
 }
 
 void client_save_command(struct client *c, struct command *k)

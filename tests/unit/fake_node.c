@@ -144,8 +144,9 @@ void fake_execute(struct fake_conn *k, uint64_t id, const Hf__Command *command)
         if (all->executed[i].session_id == command->session_id &&
             all->executed[i].seq == command->seq)
             x = &all->executed[i];
-    /* A sequence number must never be reused for a different command. */
-    assert(x == NULL || (x->op == command->op && x->token == command->token));
+    /* A sequence number must never be reused for a different command, except to revoke a change. */
+    bool revokes = command->op == LOCK_OP_CANCEL && command->cancel_seq == 0;
+    assert(x == NULL || revokes || (x->op == command->op && x->token == command->token));
     r.stamp_ns = fake_stamp_ns(all);
     r.repeated_ = x != NULL;
     if (x == NULL) {

@@ -1,6 +1,7 @@
 /* Tests that a restarted client process resumes the commands of its predecessor. */
 #include "client_lives.h"
 #include "raftstore/client/lease.h"
+#include "raftstore/wire/pack.h"
 
 /* @executes: the cluster executes the command before the process dies. */
 static void repeat_one(bool executes)
@@ -505,11 +506,79 @@ static void a_lost_lease_is_not_released_in_its_grace_period(void **state)
     lives_end(&h);
 }
 
+static void start_with_changes(struct harness *h)
+{
+    harness_client_with(h, 1,
+                        (struct client_config){.session_ttl_ms = 600000,
+                                               .orders_changes = true,
+                                               .records = lives_records});
+}
+
+static void write_for_call(struct harness *h, struct outcome *o)
+{
+    ProtobufCBinaryData path = pack_binary(bytes_str("file"));
+    Hf__Command command = HF__COMMAND__INIT;
+    command.op = LOCK_OP_WRITE;
+    command.paths = &path;
+    command.n_paths = 1;
+    *o = (struct outcome){0};
+    assert_int_equal(
+        client_command_for_call(h->client, 42, &command, 60000, harness_on_result, o, NULL), 0);
+}
+
+enum {
+    LOSS_BEFORE_CRASH = 1,
+    LOSS_AFTER_CRASH = 2,
+    SESSION_ENDS = 4,
+    SECOND_CRASH = 8,
+    ALL_EVENTS = 15
+};
+
+static void replay_change_after(unsigned events)
+{
+    struct harness h;
+    struct outcome first, replay;
+    lives_begin(&h);
+    h.nodes[0].level = LOCK_LEVEL_JOBS;
+    lives_go_deaf(&h, true);
+    start_with_changes(&h);
+    write_for_call(&h, &first);
+    RUN_UNTIL(&h, lives_deaf.n >= 1);
+    if (events & LOSS_BEFORE_CRASH)
+        client_revoke_changes(h.client);
+    lives_kill(&h);
+    h.nodes[0].script = NULL;
+    h.cluster.session_ended = (events & SESSION_ENDS) != 0;
+    start_with_changes(&h);
+    if (events & LOSS_AFTER_CRASH)
+        client_revoke_changes(h.client);
+    RUN_UNTIL(&h, client_info(h.client).session_id > h.cluster.session_ended);
+    lives_catch_up(&h);
+    if (events & SECOND_CRASH) {
+        lives_kill(&h);
+        start_with_changes(&h);
+    }
+    write_for_call(&h, &replay);
+    client_settle(h.client);
+    RUN_UNTIL(&h, replay.n == 1 && client_info(h.client).n_pending == 0);
+    assert_int_equal(lives_n_executed(&h, LOCK_OP_WRITE), 1);
+    assert_int_equal(replay.status, events & (LOSS_BEFORE_CRASH | SESSION_ENDS) ? -ETIMEDOUT : 0);
+    lives_end(&h);
+}
+
+static void replayed_change_never_runs_twice(void **state)
+{
+    (void)state;
+    for (unsigned events = 0; events <= ALL_EVENTS; events++)
+        replay_change_after(events);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(resumed_command_keeps_its_sequence_number),
         cmocka_unit_test(uncommitted_result_is_delivered_again),
+        cmocka_unit_test(replayed_change_never_runs_twice),
         cmocka_unit_test(late_claim_resends_the_command),
         cmocka_unit_test(unclaimed_grant_is_released),
         cmocka_unit_test(pending_release_survives_a_restart),
