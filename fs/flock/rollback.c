@@ -117,7 +117,9 @@ void lock_request_undo(struct lock_request *r)
     lock_request_set_step(r, STEP_UNDO);
     /* A restarted call must not mistake this request for a grant. */
     lock_request_set_orphan(r, ORPHAN_FINAL);
-    if (lock_request_fs(r)->pending_commands == NULL && may_undo(r->lock_owner))
+    /* A closed mount resumes no rollback later, so the request ends now. */
+    const struct fs *fs = lock_request_fs(r);
+    if (fs->closed || (fs->pending_commands == NULL && may_undo(r->lock_owner)))
         send_undo(r);
 }
 
