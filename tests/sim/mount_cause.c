@@ -455,7 +455,7 @@ static bool explains_write(const struct refusal *r, int error)
     case ENOENT:
         return may_have_lost_lease(r) || may_have_missed_rename(r) || needs_file;
     case EBUSY:
-        return r->process->is_reinstating && had(r, r->object, FACT_LOCK, is_foreign);
+        return r->process->is_reinstating && had(r, r->object, FACT_HOLD, is_foreign);
     default:
         return false;
     }
