@@ -11,11 +11,12 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define RECONNECT_NS (3000 * NS_PER_MS)
-#define SLACK_NS     (1000 * NS_PER_MS) /* How long after `timeout=` a call may return. */
-#define STEPS_FEW    10u
-#define OWNERS_MAX   4u  /* The kernel reuses the IDs of open files this often. */
-#define DEATHS_MAX   10u /* A call that outlives this many daemons is blamed for their deaths. */
+#define RECONNECT_NS    (3000 * NS_PER_MS)
+#define HOLDER_PROBE_MS 200u /* The time that a leader waits for a holder's response. */
+#define SLACK_NS        (1000 * NS_PER_MS) /* How long after `timeout=` a call may return. */
+#define STEPS_FEW       10u
+#define OWNERS_MAX      4u  /* The kernel reuses the IDs of open files this often. */
+#define DEATHS_MAX      10u /* A call that outlives this many daemons is blamed for their deaths. */
 
 static void process_exit(struct process *p);
 static void be_killed(struct process *p);
@@ -176,8 +177,11 @@ static bool may_time_out(const struct process *p, const struct call_record *r)
     if (r->began_ns < p->timed_out_until_ns)
         return true;
     bool is_due = elapsed_ms >= m->options.timeout_ms && (!r->is_blocking || r->was_signaled);
-    return (is_due || r->follows_timeout) &&
-           (mount_incidents(m).n_busy != r->before.n_busy || r->outage_ms >= m->options.timeout_ms);
+    /* A try-lock also waits for an interrupted one, which the probe of a dead holder can delay. */
+    uint64_t queued_ms =
+        r->request.head.opcode == FUSE_SETLK && p->has_orphans ? HOLDER_PROBE_MS : 0;
+    return (is_due || r->follows_timeout) && (mount_incidents(m).n_busy != r->before.n_busy ||
+                                              r->outage_ms + queued_ms >= m->options.timeout_ms);
 }
 
 /* Return true if an outage has cost the mount its session during the call. */
