@@ -209,7 +209,7 @@ bool commands_on_failure(struct client *c, struct client_peer *p, uint64_t id, c
         on_rejected(c, k, -EPERM, f->text);
         break;
     case HF__FAILURE__CODE__VERSION:
-        if (p->level < c->route.level) /* A former leader has not seen the level rise. */
+        if (k->sent_level < c->route.level) /* A former leader had not seen the level rise. */
             on_not_done(c, k, RETRY_TIMEOUT_MS);
         else
             on_rejected(c, k, -EOPNOTSUPP, f->text);

@@ -81,6 +81,7 @@ void command_send(struct client *c, struct command *k, uint64_t now)
     }
     k->last_boot_ns = now;
     k->serial = p->serial;
+    k->sent_level = p->level;
     k->n_unresolved++;
     k->is_early = false;
     uint8_t conditions[CHANGE_CONDITIONS_BYTES_MAX];

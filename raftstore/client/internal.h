@@ -332,7 +332,8 @@ struct command {
     bool has_count; /* Acquires several locks of a pool. */
     /* Not sent, because the cluster's feature level (wire/level.h) is too low for this command. */
     bool too_new;
-    uint32_t level; /* Feature level that the cluster needs for this command. */
+    uint32_t level;      /* Feature level that the cluster needs for this command. */
+    uint32_t sent_level; /* The level that the node of the last attempt had reported by then. */
     /* Size of the user and program names and LOCK_F_CONFIRM at the end of `body`. They are
      * optional, so they do not count toward `level`. */
     size_t names_bytes;
