@@ -556,6 +556,8 @@ static void adopt(struct daemon *d)
     d->gate.proxy = d->proxy;
     d->gate.on_open = on_gate_open;
     d->gate.arg = d;
+    lock_lost_by_reinstatement(&d->fs,
+                               clock_boot_ns(clock_system()) + restart_gate_max_ms() * NS_PER_MS);
     restart_gate_start(&d->gate);
 }
 

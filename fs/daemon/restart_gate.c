@@ -26,6 +26,11 @@ static void on_poll(uv_timer_t *timer)
     g->on_open(g->arg);
 }
 
+uint64_t restart_gate_max_ms(void)
+{
+    return RENEW_WAIT_MS + SOCKET_WAIT_MS + 2 * POLL_MS;
+}
+
 void restart_gate_start(struct restart_gate *g)
 {
     uv_update_time(g->timer.loop);

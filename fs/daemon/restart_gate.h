@@ -25,6 +25,9 @@ struct restart_gate {
     uint64_t until_ms; /* Loop time at which the current step ends at the latest. */
 };
 
+/* Return the longest time that steps 1 and 2 take. */
+uint64_t restart_gate_max_ms(void);
+
 /* Begin step 1.  The caller sets `client`, `proxy`, `on_open` and `arg`, and has initialized
  * `timer`, which it also closes. */
 void restart_gate_start(struct restart_gate *g);

@@ -57,6 +57,9 @@ struct lock_owner {
     /* The O_EXCL lease that backs this owner's locks (holds a reference), or NULL. */
     struct lease *adopted;
     enum replacement replacement;
+    /* While a command that replaces the lock with a lease has no result: the time at which the lock
+     * is lost, because that lease could expire.  Otherwise 0. */
+    uint64_t reinstate_by_boot_ns;
     /* The owner whose whole-file lock this one shares (holds a reference), or NULL. */
     struct lock_owner *covered_by;
     struct lock_owner *covers; /* The owner that shares this one's whole-file lock, or NULL. */

@@ -103,6 +103,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.adopted = l->adopted != NULL ? l->adopted->token : 0;
     m.covered_by = l->covered_by != NULL ? l->covered_by->number : 0;
     m.replaces_lease = l->replacement != REPLACEMENT_NONE && l->ranges.n > 0;
+    m.reinstate_by_boot_ns = l->reinstate_by_boot_ns;
     m.of_file = l->scope != SCOPE_FILE_OR_NAME;
     m.by_path = l->by_path;
     m.by_name = l->scope == SCOPE_FILE_BY_NAME;

@@ -240,6 +240,33 @@ void lock_lost(struct fs *fs, struct lock_owner *l, struct loss_cause cause)
     flock_release_owner(l); /* Releases any remaining ranges; may free `l`. */
 }
 
+static struct lock_owner *find_due_reinstatement(const struct lock_file *f, uint64_t until_boot_ns)
+{
+    FOREACH_OWNER(l, f) {
+        if (l->reinstate_by_boot_ns != 0 && l->reinstate_by_boot_ns <= until_boot_ns &&
+            l->replacement != REPLACEMENT_UNDOING)
+            return l;
+    }
+    return NULL;
+}
+
+void lock_lost_by_reinstatement(struct fs *fs, uint64_t until_boot_ns)
+{
+    struct lock_file *f, *next;
+    struct lock_owner *l;
+    HASH_ITER(hh, fs->lock_files, f, next)
+    {
+        lock_file_ref(f);
+        while ((l = find_due_reinstatement(f, until_boot_ns)) != NULL) {
+            l->reinstate_by_boot_ns = 0;
+            lock_owner_changed(l);
+            if (lock_owner_holds(l))
+                lock_lost(fs, l, loss_cause(LOSS_UNCONFIRMED));
+        }
+        lock_file_unref(f);
+    }
+}
+
 void lock_lost_by_rename(struct fs *fs, const struct target *name)
 {
     struct lock_file *f = lock_file_find(fs, name);

@@ -21,6 +21,10 @@ void lock_lost_session(struct fs *fs, enum client_session_event event);
  * and before replying to any request. */
 void lock_lost_restored(struct fs *fs);
 
+/* Give up each lock that the previous daemon was replacing with a lease, if no replayed call waits for
+ * that result, and it is due by `until_boot_ns`. */
+void lock_lost_by_reinstatement(struct fs *fs, uint64_t until_boot_ns);
+
 /* Handle the end of the grace period (mount option `grace=`) after a session loss: release the
  * locks that were kept while their processes were stopping. */
 void lock_lost_grace_ended(struct fs *fs);

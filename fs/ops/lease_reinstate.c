@@ -119,12 +119,19 @@ static int take_grant(struct reinstatement *s, const struct client_result *r)
     return 0;
 }
 
+static void set_deadline(struct lock_owner *l, uint64_t boot_ns)
+{
+    l->reinstate_by_boot_ns = boot_ns;
+    lock_owner_changed(l);
+}
+
 static void send_command(uv_timer_t *timer);
 
 static void on_result(void *arg, const struct client_result *r)
 {
     struct reinstatement *s = arg;
     int error = errno_of_status(r->status);
+    set_deadline(s->lock_owner, 0);
     if (error == 0 && r->result->code == LOCK_CONFLICT && s->n_tries < TRIES_MAX) {
         fuse_request_commit(s->request, NULL);
         (void)uv_timer_start(&s->timer, send_command, RETRY_MS, 0);
@@ -156,8 +163,13 @@ static void send_command(uv_timer_t *timer)
         finish(s, fs->closed ? EIO : EBUSY);
         return;
     }
-    /* The lock counts as held until the response, so the wait must end before the lease can. */
-    uint64_t limit_ns = now_ns + fs->options->ttl_ms * NS_PER_MS / 2;
+    /* The lock counts as held until the response, so the wait must end before the lease can.
+     * A replayed call keeps the deadline of the previous daemon's command. */
+    uint64_t boot_ns = clock_boot_ns(clock_system()),
+             saved_ns = s->lock_owner->reinstate_by_boot_ns;
+    uint64_t due_ns = saved_ns != 0 ? saved_ns : boot_ns + fs->options->ttl_ms * NS_PER_MS / 2;
+    uint64_t limit_ns = now_ns + (due_ns > boot_ns ? due_ns - boot_ns : 0);
+    set_deadline(s->lock_owner, due_ns);
     s->request->until_mono_ns = limit_ns < s->until_mono_ns ? limit_ns : s->until_mono_ns;
     name.file_id = 0;
     target_command(fs, &name, &command, &path);
@@ -175,8 +187,10 @@ static void send_command(uv_timer_t *timer)
         command.note = pack_binary(buf_bytes(s->note));
     int error = cluster_request(s->request, &command, on_result, s);
     buf_deinit(&owner);
-    if (error != 0)
+    if (error != 0) {
+        set_deadline(s->lock_owner, saved_ns);
         finish(s, error);
+    }
 }
 
 void lease_reinstate(struct fuse_request *r,

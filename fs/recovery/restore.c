@@ -55,6 +55,7 @@ void fs_restored(struct fs *fs)
     inotify_restored(fs);
     subscriptions_restored(&fs->subscriptions);
     flock_resume_rollbacks(fs);
+    lock_lost_by_reinstatement(fs, UINT64_MAX);
     unclaimed_commands_settle(fs);
     flock_resume_rollbacks(fs); /* Settling can add rollbacks. */
     fs_on_gap(fs);              /* Revalidate all locks, and notify the holders of lost ones. */

@@ -79,6 +79,7 @@ restore_one(struct fs *fs, const Saved__LockOwner *m, uint64_t place, struct fou
     l->granted_file_id = m->granted_file_id;
     l->scope = !m->of_file ? SCOPE_FILE_OR_NAME : m->by_name ? SCOPE_FILE_BY_NAME : SCOPE_FILE;
     l->replacement = m->replaces_lease ? REPLACEMENT_DONE : REPLACEMENT_NONE;
+    l->reinstate_by_boot_ns = m->reinstate_by_boot_ns;
     l->by_path = m->by_path;
     l->n_used = m->n_used;
     l->used = m->n_used > 0 ? xmemdup(m->used, m->n_used * sizeof m->used[0]) : NULL;
@@ -167,5 +168,6 @@ int lockers_restore(struct fs *fs)
     finish(fs, &all);
     leases_restored(fs);
     lock_lost_restored(fs);
+    lock_lost_by_reinstatement(fs, clock_boot_ns(clock_system()));
     return 0;
 }

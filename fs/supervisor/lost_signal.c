@@ -74,6 +74,10 @@ static void add_locker(struct holders *h, const Saved__LockOwner *m, struct hold
     if (m == NULL || (m->n_ranges == 0 && m->range_records == 0) || m->lost ||
         m->n_successor_pids != m->n_successor_starts)
         return;
+    if (m->reinstate_by_boot_ns != 0 && m->reinstate_by_boot_ns < session.deadline_boot_ns) {
+        session.deadline_boot_ns = m->reinstate_by_boot_ns;
+        session.kind = HOLDER_KEPT_LEASE;
+    }
     session.uid = m->uid;
     session.origin = saved_job_origin(m->origin);
     session.token = m->adopted;
