@@ -158,6 +158,7 @@ struct fs {
     uv_timer_t wake_timer;
     /* Called when an owner unlocks a pinned lease, so that owners do not depend on requests. */
     void (*wake_lease_waiters)(struct fs *fs, struct lease *lease);
+    LIST_HEAD(, reinstatement) reinstatements; /* See fs/ops/lease_reinstate.h. */
     unsigned n_tree_checks; /* Deadlock checks in flight (fs/flock/tree_deadlock.h). */
     uint64_t n_lock_owners_made;
     /* Locks and leases that may have been lost and must be checked with the cluster. */

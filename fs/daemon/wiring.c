@@ -20,6 +20,7 @@
 #include "fs/loss/lost_walk.h"
 #include "fs/loss/revalidate.h"
 #include "fs/ops/dir_refresh.h"
+#include "fs/ops/lease_reinstate.h"
 #include "fs/ops/ops.h"
 #include "fs/ops/rate_limit.h"
 #include "fs/recovery/detached_calls.h"
@@ -262,6 +263,7 @@ void fs_close(struct fs *fs)
     dir_refresh_close(fs->dir_refresh);
     poll_close(fs);
     user_rate_close(fs->rate);
+    lease_reinstate_close(fs);
     flock_close(fs);
     leases_close(&fs->leases);
     signal_queue_close(&fs->signals);

@@ -27,6 +27,7 @@ struct reinstatement {
     void (*on_done)(struct fuse_request *r, int error);
     unsigned n_tries;
     uv_timer_t timer;
+    LIST_ENTRY(reinstatement) link; /* In fs.reinstatements. */
 };
 
 struct lock_owner *lease_reinstate_find(const struct fuse_request *r, const struct handle *h)
@@ -49,6 +50,7 @@ static void finish(struct reinstatement *s, int error)
 {
     struct fs *fs = s->request->fs;
     struct lock_owner *l = s->lock_owner;
+    LIST_REMOVE(s, link);
     l->replacement = lock_owner_holds(l) ? REPLACEMENT_DONE : REPLACEMENT_NONE;
     lock_owner_changed(l);
     s->request->until_mono_ns = s->until_mono_ns;
@@ -132,7 +134,8 @@ static void on_result(void *arg, const struct client_result *r)
     struct reinstatement *s = arg;
     int error = errno_of_status(r->status);
     set_deadline(s->lock_owner, 0);
-    if (error == 0 && r->result->code == LOCK_CONFLICT && s->n_tries < TRIES_MAX) {
+    if (error == 0 && r->result->code == LOCK_CONFLICT && s->n_tries < TRIES_MAX &&
+        !s->request->fs->closed) {
         fuse_request_commit(s->request, NULL);
         (void)uv_timer_start(&s->timer, send_command, RETRY_MS, 0);
         return;
@@ -159,8 +162,8 @@ static void send_command(uv_timer_t *timer)
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path;
     uint64_t now_ns = clock_mono_ns(clock_system());
-    if (fs->closed || (s->n_tries++ > 0 && now_ns + NS_PER_S > s->until_mono_ns)) {
-        finish(s, fs->closed ? EIO : EBUSY);
+    if (s->n_tries++ > 0 && now_ns + NS_PER_S > s->until_mono_ns) {
+        finish(s, EBUSY);
         return;
     }
     /* The lock counts as held until the response, so the wait must end before the lease can.
@@ -209,6 +212,7 @@ void lease_reinstate(struct fuse_request *r,
                                 .handle = l->handle,
                                 .note = note,
                                 .on_done = on_done};
+    LIST_INSERT_HEAD(&r->fs->reinstatements, s, link);
     lock_owner_ref(l);
     handle_ref(s->handle);
     l->replacement = REPLACEMENT_UNDOING;
@@ -216,4 +220,13 @@ void lease_reinstate(struct fuse_request *r,
     s->timer.data = s;
     fuse_request_commit(r, NULL); /* A canceled grant would take the lock with it. */
     send_command(&s->timer);
+}
+
+void lease_reinstate_close(struct fs *fs)
+{
+    struct reinstatement *s, *next;
+    LIST_FOREACH_SAFE(s, &fs->reinstatements, link, next) {
+        if (uv_is_active((uv_handle_t *)&s->timer))
+            finish(s, EIO);
+    }
 }

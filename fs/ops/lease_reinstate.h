@@ -20,4 +20,7 @@ void lease_reinstate(struct fuse_request *r,
                      const struct buf *note,
                      void (*on_done)(struct fuse_request *r, int error));
 
+/* Fail the calls that wait for a retry.  Closing the client ends the others. */
+void lease_reinstate_close(struct fs *fs);
+
 #endif
