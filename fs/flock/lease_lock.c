@@ -1,5 +1,8 @@
 #include "fs/flock/lease_lock.h"
 
+#include "fs/cluster/cluster_rpc.h"
+#include "fs/cluster/errno_table.h"
+#include "fs/compat/core/features.h"
 #include "fs/compat/flock/lease_adoption.h"
 #include "fs/flock/request_internal.h"
 
@@ -18,20 +21,34 @@ bool lease_lock_is_lost(const struct handle *h)
     return false;
 }
 
-struct lease *lease_lock_find_lease(const struct handle *h, uid_t uid, struct process_id process)
+static struct lease *
+find_pinned(struct fs *fs, const struct target *target, uid_t uid, struct process_id process)
 {
-    struct fs *fs = h->fs;
-    struct target target = target_of_inode(h->inode);
-    struct lease *lease = handle_lease(h);
+    struct lease *lease = target_lease(fs, target);
     struct lineage caller;
-    /* The holder may have renamed another file over the one that it has open. */
-    if (lease != NULL && (target.file_id == 0 || target.file_id == lease->file_id))
-        return lease->use == LEASE_PINNED && lease_is_live(lease) ? lease : NULL;
-    lease = target_lease(fs, &target);
     if (lease == NULL || lease->use != LEASE_PINNED)
         return NULL;
     (void)process_lineage(fs->processes, process, &caller); /* An empty lineage is valid. */
     return leases_may_lock(&fs->leases, lease, uid, &caller) ? lease : NULL;
+}
+
+struct lease *lease_lock_find_lease(const struct handle *h, uid_t uid, struct process_id process)
+{
+    struct target target = target_of_inode(h->inode);
+    struct lease *lease = handle_lease(h);
+    /* The holder may have renamed another file over the one that it has open. */
+    if (lease != NULL && (target.file_id == 0 || target.file_id == lease->file_id))
+        return lease->use == LEASE_PINNED && lease_is_live(lease) ? lease : NULL;
+    return find_pinned(h->fs, &target, uid, process);
+}
+
+struct lease *lease_lock_find_at_name(const struct handle *h, uid_t uid, struct process_id process)
+{
+    struct target name = target_of_inode(h->inode);
+    if (name.file_id == 0 || h->referent.scope != SCOPE_FILE_OR_NAME || cluster_lacks_pins(h->fs))
+        return NULL;
+    name.file_id = 0;
+    return find_pinned(h->fs, &name, uid, process);
 }
 
 /* A process's flock and fcntl locks do not conflict, as on a local disk.  Its fcntl locks have two
@@ -166,12 +183,59 @@ static bool may_adopt(const struct lock_request *r)
            !is_converting(r) && !lock_request_was_begun(r);
 }
 
+static void on_target_shown(void *arg, const struct client_reply *reply)
+{
+    struct lock_request *r = arg;
+    int error;
+    const Hf__Node *node = cluster_shown_node(reply, &error);
+    r->sent = false;
+    r->shown_token = node != NULL && node->n_holds > 0 ? node->holds[0]->token : 0;
+    r->is_target_shown = error != ETIMEDOUT;
+    if (lock_request_fs(r)->closed)
+        lock_request_finish(r, EIO);
+    else if (!r->may_hold || lock_request_is_dropped(r))
+        lock_request_restart(r);
+    else if (is_orphan(r) || r->lock_owner->lost)
+        lock_request_fail(r, ESTALE);
+    else /* Another thread's rollback has left its grant to this request. */
+        lock_request_send_step(r, STEP_ACQUIRE);
+}
+
+/* Ask the cluster which hold the request would meet.  The mount cannot tell whether the descriptor's
+ * file is gone, because another host may have given it a second name. */
+static void query_target(struct lock_request *r)
+{
+    struct fs *fs = lock_request_fs(r);
+    struct target target = target_of_inode(r->handle->inode);
+    Hf__Query query = HF__QUERY__INIT;
+    query.what = HF__QUERY__WHAT__SHOW;
+    query.brief = query.or_name = true;
+    target_query(fs, &target, &query);
+    lock_request_set_step(r, STEP_ACQUIRE);
+    r->may_hold = false; /* See may_adopt(). */
+    int status =
+        client_query(fs->client, &query, fs->options->timeout_ms, false, on_target_shown, r);
+    r->sent = status >= 0;
+    if (!r->sent)
+        lock_request_finish(r, errno_of_status(status));
+}
+
 bool lease_lock_begin(struct lock_request *r)
 {
     const struct lock_owner *l = r->lock_owner;
     struct lease *lease = lock_owner_locks_lease(l) ? l->adopted : NULL;
-    if (lease == NULL && lock_request_fs(r)->leases.n_live > 0 && may_adopt(r))
+    struct lease *at_name = NULL;
+    if (lease == NULL && lock_request_fs(r)->leases.n_live > 0 && may_adopt(r)) {
         lease = lease_lock_find_lease(r->handle, r->request.caller.uid, r->process);
+        if (lease == NULL)
+            at_name = lease_lock_find_at_name(r->handle, r->request.caller.uid, r->process);
+    }
+    if (at_name != NULL && !r->is_target_shown) {
+        query_target(r);
+        return true;
+    }
+    if (at_name != NULL && at_name->token == r->shown_token)
+        lease = at_name;
     if (lease == NULL)
         return false;
     if (r->want.mode == RANGE_NONE) {

@@ -15,6 +15,10 @@ bool lease_lock_is_lost(const struct handle *h);
 /* Return the live, pinned lease that backs a lock of this caller on this descriptor, or NULL. */
 struct lease *lease_lock_find_lease(const struct handle *h, uid_t uid, struct process_id process);
 
+/* Return the caller's pinned lease at the former name of the descriptor's file, or NULL.  It backs a
+ * lock only if the cluster shows that the file has no name left. */
+struct lease *lease_lock_find_at_name(const struct handle *h, uid_t uid, struct process_id process);
+
 /* Return a lock on the lease that conflicts with a request, or NULL.
  * @own: the requesting lock owner; may be NULL.
  * @ret_range: receives the conflicting range. */

@@ -81,6 +81,8 @@ struct lock_request {
     struct lease *lease;
     /* The pinned lease whose other owner blocks the request (holds a reference), or NULL. */
     struct lease *awaited_lease;
+    uint64_t shown_token; /* The hold that the query in lease_lock.c has found, or 0. */
+    bool is_target_shown; /* That query has a response. */
     bool is_woken; /* `in_waiters` is in fs.woken_requests instead of that lease's waiters. */
     TAILQ_ENTRY(lock_request) in_waiters;
     /* Fires at the timeout, at the next deadlock check, or when an interrupted wait must give up

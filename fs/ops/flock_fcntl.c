@@ -183,6 +183,19 @@ static struct flock flock_of(bool is_exclusive, uint64_t start, uint64_t end, pi
                           .l_pid = pid};
 }
 
+/* Return the reply to F_GETLK for an owner of a pinned lease. */
+static struct flock conflict_on_lease(const struct lease *lease,
+                                      const struct lock_owner *own,
+                                      struct process_id process,
+                                      const struct lock_want *want)
+{
+    const struct byte_range *r;
+    const struct lock_owner *l = lease_lock_find_conflict(lease, own, process, want, &r);
+    if (l == NULL)
+        return (struct flock){.l_type = F_UNLCK, .l_whence = SEEK_SET};
+    return flock_of(r->mode == RANGE_EXCLUSIVE, r->start, r->end, (pid_t)l->process.pid);
+}
+
 static void on_getlk(void *arg, const struct client_reply *reply)
 {
     struct getlk *g = arg;
@@ -195,7 +208,13 @@ static void on_getlk(void *arg, const struct client_reply *reply)
     } else if (request != NULL) {
         struct flock lock = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
         const Hf__Hold *h = find_conflict(g, node);
-        if (h != NULL)
+        struct process_id process = fuse_request_process(&g->request);
+        const struct lease *own =
+            lease_lock_find_at_name(g->handle, g->request.caller.uid, process);
+        if (h != NULL && own != NULL && h->token == own->token)
+            lock = conflict_on_lease(own, lock_owner_find(g->handle, LOCK_OWNER_FCNTL, g->owner),
+                                     process, &g->want);
+        else if (h != NULL)
             lock = flock_of(h->mode == LOCK_EXCLUSIVE, h->start, UINT64_MAX - h->end_inverted,
                             local_pid(fs, h));
         (void)fs_reply_lock(request, &lock);
@@ -229,14 +248,10 @@ static bool getlk_on_lease(fuse_req_t req, struct handle *h, uint64_t owner, str
     const struct fuse_ctx *caller = fuse_req_ctx(req);
     struct process_id process = process_of_thread(h->fs->processes, (uint32_t)caller->pid);
     const struct lease *lease = lease_lock_find_lease(h, caller->uid, process);
-    struct flock lock = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
-    const struct byte_range *r;
     if (lease == NULL)
         return false;
-    const struct lock_owner *l = lease_lock_find_conflict(
-        lease, lock_owner_find(h, LOCK_OWNER_FCNTL, owner), process, &want, &r);
-    if (l != NULL)
-        lock = flock_of(r->mode == RANGE_EXCLUSIVE, r->start, r->end, (pid_t)l->process.pid);
+    struct flock lock =
+        conflict_on_lease(lease, lock_owner_find(h, LOCK_OWNER_FCNTL, owner), process, &want);
     (void)fs_reply_lock(req, &lock);
     return true;
 }

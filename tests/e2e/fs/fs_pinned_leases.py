@@ -197,6 +197,27 @@ def test_waiting_owner_locks_the_name_after_the_release():
         assert attempt(b.flock, "job") == "EAGAIN"
 
 
+def test_lease_backs_the_lock_of_a_former_file_only_if_that_file_has_no_name():
+    def check(habit, is_linked):
+        a, b = race.hosts()
+        fd = a.open("job", EXCL)
+        fcntl.flock(fd, TRY)
+        fcntl.flock(fd, fcntl.LOCK_UN)
+        if is_linked:
+            b.link("job", "second")
+        a.unlink("job")
+        lease = pinned(a)
+        asked = struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
+        assert struct.unpack("hhqqi4x", fcntl.fcntl(fd, fcntl.F_GETLK, asked))[0] == fcntl.F_UNLCK
+        HABITS[habit](fd)
+        assert attempt(fcntl.flock, lease, TRY) == ("ok" if is_linked else "EAGAIN")
+        assert not is_linked or attempt(b.flock, "second") == "EAGAIN"
+        check_is_lease(a, b)
+
+    with racing() as race:
+        check_all(check, itertools.product(("shared", "both", "flock"), (False, True)))
+
+
 def test_creator_can_lock_before_its_first_command():
     def check(habit, command, name="job"):
         a, b = race.hosts()
