@@ -72,6 +72,12 @@ void job_signal_begin_loss(struct job_signal *s,
     s->search.is_urgent = s->kill_boot_ns == 0;
 }
 
+void job_signal_set_reason(struct job_signal *s, enum loss_reason reason)
+{
+    if (reason == LOSS_UNCONFIRMED && s->fs->options->grace_ms != 0)
+        s->search.signal = SIGKILL;
+}
+
 static void list_other_openers(const struct handle *h, struct id_list *out)
 {
     const struct handle *other;

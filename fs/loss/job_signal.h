@@ -27,6 +27,10 @@ void job_signal_begin_loss(struct job_signal *s,
                            enum grace_cause cause,
                            uint64_t grace_end_boot_ns);
 
+/* Send SIGKILL instead if the mount itself gives up the lock.  It then releases the lock, and a late
+ * grant too, so nothing would exclude other clients during a grace period. */
+void job_signal_set_reason(struct job_signal *s, enum loss_reason reason);
+
 /* Return whether a job that loses a lock gets a signal. */
 bool job_signal_is_enabled(const struct fs *fs);
 

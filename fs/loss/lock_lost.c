@@ -226,6 +226,7 @@ void lock_lost(struct fs *fs, struct lock_owner *l, struct loss_cause cause)
         job_signal_begin_loss(&s, fs, GRACE_LOCK, client_session_grace_end_boot_ns(fs->client));
         if (l->lost && !fs->options->lost_freeze) /* The job got its signal with the session. */
             s.search.signal = 0;
+        job_signal_set_reason(&s, cause.reason);
         (void)job_signal_lock(&s, l);
         job_signal_end(&s);
     }
@@ -386,7 +387,7 @@ static uint64_t last_deadline_boot_ns(const struct client_lease *lease)
     return is_capped ? state.cap_boot_ns : state.until_boot_ns;
 }
 
-static void signal_lease(struct fs *fs, const struct lease *h)
+static void signal_lease(struct fs *fs, const struct lease *h, enum loss_reason reason)
 {
     struct job_signal s;
     if (!job_signal_is_enabled(fs))
@@ -396,6 +397,7 @@ static void signal_lease(struct fs *fs, const struct lease *h)
         &s, fs, GRACE_LOCK,
         h->deadline != NULL ? client_lease_grace_end_boot_ns(h->deadline, h->grace_ms) : 0);
     s.deadline_boot_ns = h->deadline != NULL ? last_deadline_boot_ns(h->deadline) : 0;
+    job_signal_set_reason(&s, reason);
     (void)job_signal_lease(&s, h);
     job_signal_end(&s);
 }
@@ -404,12 +406,12 @@ void lease_resume_signal(struct fs *fs, const struct lease *h)
 {
     if (h->n_successors > 0 &&
         signaled_next_member(h->token, h->successors[0].pid, &(size_t){0}).pid != 0)
-        signal_lease(fs, h);
+        signal_lease(fs, h, LOSS_UNKNOWN);
 }
 
 void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause)
 {
-    signal_lease(fs, h);
+    signal_lease(fs, h, cause.reason);
     loss_log_lease(bytes_str(h->at->path), h->token, h->n_successors > 0 ? h->successors[0].pid : 0,
                    cause);
     fs->loss.on_lease_lost(fs, h);
