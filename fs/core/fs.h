@@ -199,6 +199,8 @@ struct fs {
     void (*on_wake)(void *arg); /* Called before a FUSE request is read. */
     bool locks_stay_local;      /* The kernel does not forward flock or fcntl requests. */
     void (*on_init)(void *arg); /* Called when the mount is usable and can survive a restart. */
+    /* Called before a command that can end a lock at this time is sent.  May be NULL. */
+    void (*on_deadline)(void *arg, uint64_t boot_ns);
     void *arg;
 };
 

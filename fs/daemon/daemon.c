@@ -333,6 +333,13 @@ static void on_proxy_session(void *arg)
     heartbeat_send(&d->heartbeat);
 }
 
+static void on_deadline(void *arg, uint64_t boot_ns)
+{
+    struct daemon *d = arg;
+    if (boot_ns < d->heartbeat.deadline_boot_ns)
+        heartbeat_send(&d->heartbeat);
+}
+
 /* The cluster keeps a session's locks only for the grace period that the session began with. */
 static void check_grace(struct daemon *d)
 {
@@ -374,6 +381,7 @@ static void on_mount_usable(void *arg)
     heartbeat_start(&d->heartbeat, d->config->inherited->link, &d->fs, d->proxy,
                     d->config->inherited->n_crashes > 0);
     d->channel.heartbeat = &d->heartbeat;
+    d->fs.on_deadline = on_deadline;
     if (is_restarted(d))
         LOG_INFO("mount resumed", "dir=%s restarts=%u", log_quote(bytes_str(d->config->dir)),
                  d->fs.mount_state.n_restarts);

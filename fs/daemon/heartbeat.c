@@ -1,5 +1,6 @@
 #include "fs/daemon/heartbeat.h"
 
+#include "fs/ops/lease_reinstate.h"
 #include "fs/supervisor/lost_signal.h"
 #include "fs/supervisor/supervisor.h"
 #include "fs/supervisor/watchdog.h"
@@ -23,6 +24,7 @@ static uint64_t next_deadline_boot_ns(const struct heartbeat *h, uint64_t now_bo
 {
     struct client_info info = client_info(h->fs->client);
     uint64_t deadline = earlier(lease_deadline_boot_ns(h->fs), grace_next_kill_boot_ns(h->fs));
+    deadline = earlier(deadline, lease_reinstate_next_deadline_boot_ns(h->fs));
     if (info.session_id != 0 && !info.session_lost)
         deadline = earlier(deadline, info.session_deadline_boot_ns);
     /* A proxy client sends a keepalive after a third of its TTL, so its session has at least two

@@ -5,6 +5,7 @@
  *
  * - the deadline of the mount's session, which covers flock and fcntl locks;
  * - the deadline of each lease that the mount renews, and with `lost=` of every lease;
+ * - the deadline of each lock that is becoming a lease again;
  * - the earliest time at which the session of a client of the socket can expire. */
 #ifndef HOLDFAST_FS_DAEMON_HEARTBEAT_H
 #define HOLDFAST_FS_DAEMON_HEARTBEAT_H
@@ -33,7 +34,7 @@ void heartbeat_start(struct heartbeat *h,
 /* heartbeat_send(), heartbeat_check_leases() and heartbeat_close() do nothing on a zeroed or closed
  * heartbeat. */
 
-/* Send a heartbeat now, because a session was opened or resumed. */
+/* Send a heartbeat now, because the earliest deadline has changed. */
 void heartbeat_send(struct heartbeat *h);
 
 /* Send a heartbeat if a lease expires before the deadline in the last heartbeat.  Cheap enough to

@@ -173,6 +173,8 @@ static void send_command(uv_timer_t *timer)
     uint64_t due_ns = saved_ns != 0 ? saved_ns : boot_ns + fs->options->ttl_ms * NS_PER_MS / 2;
     uint64_t limit_ns = now_ns + (due_ns > boot_ns ? due_ns - boot_ns : 0);
     set_deadline(s->lock_owner, due_ns);
+    if (fs->on_deadline != NULL)
+        fs->on_deadline(fs->arg, due_ns);
     s->request->until_mono_ns = limit_ns < s->until_mono_ns ? limit_ns : s->until_mono_ns;
     name.file_id = 0;
     target_command(fs, &name, &command, &path);
@@ -220,6 +222,18 @@ void lease_reinstate(struct fuse_request *r,
     s->timer.data = s;
     fuse_request_commit(r, NULL); /* A canceled grant would take the lock with it. */
     send_command(&s->timer);
+}
+
+uint64_t lease_reinstate_next_deadline_boot_ns(const struct fs *fs)
+{
+    uint64_t next_ns = UINT64_MAX;
+    const struct reinstatement *s;
+    LIST_FOREACH(s, &fs->reinstatements, link) {
+        uint64_t due_ns = s->lock_owner->reinstate_by_boot_ns;
+        if (due_ns != 0 && due_ns < next_ns)
+            next_ns = due_ns;
+    }
+    return next_ns;
 }
 
 void lease_reinstate_close(struct fs *fs)

@@ -20,6 +20,9 @@ void lease_reinstate(struct fuse_request *r,
                      const struct buf *note,
                      void (*on_done)(struct fuse_request *r, int error));
 
+/* Return the earliest time at which a lock is lost unless its command has a result, or UINT64_MAX. */
+uint64_t lease_reinstate_next_deadline_boot_ns(const struct fs *fs);
+
 /* Fail the calls that wait for a retry.  Closing the client ends the others. */
 void lease_reinstate_close(struct fs *fs);
 
