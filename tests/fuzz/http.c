@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "raftstore/base/protocol.h"
+#include "raftstore/wire/holder.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/handlers.h"
 #include "tools/gateway/codec/lock_id.h"
@@ -25,7 +26,7 @@
 
 /* A request that awaits its response. */
 struct pending {
-    uint32_t op; /* The operation, if the request is a command. */
+    uint32_t op; /* The operation of a command, or `what` of a query. */
     client_result_cb on_result;
     client_reply_cb on_reply;
     void *arg;
@@ -34,6 +35,7 @@ struct pending {
 static struct pending pending[PENDING_MAX];
 static unsigned n_pending;
 static bool cluster_is_odd; /* A response was one that the real lock table never sends. */
+static bool lacks_history;  /* A history query has failed, for which the API has 500 and 501. */
 
 /* ---- Client library stubs ---------------------------------------------------------------- */
 
@@ -116,7 +118,7 @@ int client_query_traced(struct client *c,
     (void)on_leader;
     fuzz_require(query->path.len <= LOCK_PATH_BYTES_MAX && query->after.len <= LOCK_PATH_BYTES_MAX,
                  "a long path in a query");
-    return ask(0, NULL, cb, arg);
+    return ask((uint32_t)query->what, NULL, cb, arg);
 }
 
 int client_query(struct client *c,
@@ -288,6 +290,10 @@ static void answer(struct feed *f, struct arena *a)
     } else {
         struct client_reply r = {.status = status, .text = ""};
         r.query = status == 0 ? (const Hf__QueryReply *)(const void *)m : NULL;
+        if (p.op == HF__QUERY__WHAT__HISTORY)
+            lacks_history =
+                status == -ETIMEDOUT || (status == 0 && (wire_history_error(r.query) != NULL ||
+                                                         !r.query->history->has_filters));
         p.on_reply(p.arg, &r);
     }
 }
@@ -302,7 +308,7 @@ static void check_answer(const struct http_request *call)
     for (unsigned i = 0; i < sizeof known / sizeof known[0]; i++)
         ok = ok || call->status == known[i];
     fuzz_require(ok, "status %u", call->status);
-    fuzz_require(call->status < 500 || call->status == 503 || cluster_is_odd,
+    fuzz_require(call->status < 500 || call->status == 503 || cluster_is_odd || lacks_history,
                  "the gateway made a mistake");
 }
 
@@ -317,7 +323,7 @@ static void run(struct gateway *gw, struct feed *f)
     struct arena a;
     arena_init(&a);
     struct http_request *call = request_create(gw, target);
-    cluster_is_odd = false;
+    cluster_is_odd = lacks_history = false;
     router_head(call, method, wrong);
     fuzz_require(wrong == NULL || call->status == 400, "a head that is wrong is taken");
     call->state = REQUEST_STATE_BODY;
