@@ -170,7 +170,10 @@ static void on_locked(struct process *p, const struct answer *a)
     process_expects(p, "flock or fcntl", a->error, p->want.sleep ? expected : NULL);
     if (is_refused)
         memcpy(p->parts, p->before, sizeof p->parts);
-    p->has_orphans |= a->error != 0 && !is_refused;
+    if (a->error != 0 && !is_refused) {
+        p->has_orphans = true;
+        p->orphaned_ns = mount_now_ns(m);
+    }
     if (a->error == EDEADLK)
         check_deadlock(p);
     if (a->error == EAGAIN && !p->want.sleep)

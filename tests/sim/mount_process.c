@@ -178,8 +178,10 @@ static bool may_time_out(const struct process *p, const struct call_record *r)
         return true;
     bool is_due = elapsed_ms >= m->options.timeout_ms && (!r->is_blocking || r->was_signaled);
     /* A try-lock also waits for an interrupted one, which the probe of a dead holder can delay. */
-    uint64_t queued_ms =
-        r->request.head.opcode == FUSE_SETLK && p->has_orphans ? HOLDER_PROBE_MS : 0;
+    uint64_t probed_ns = p->orphaned_ns + HOLDER_PROBE_MS * NS_PER_MS;
+    bool is_queued =
+        r->request.head.opcode == FUSE_SETLK && p->has_orphans && r->began_ns < probed_ns;
+    uint64_t queued_ms = is_queued ? (probed_ns - r->began_ns) / NS_PER_MS : 0;
     return (is_due || r->follows_timeout) && (mount_incidents(m).n_busy != r->before.n_busy ||
                                               r->outage_ms + queued_ms >= m->options.timeout_ms);
 }

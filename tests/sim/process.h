@@ -156,6 +156,7 @@ struct process {
     bool killed;             /* It exits as soon as its calls return. */
     bool must_exit;          /* The mount renews a lease for as long as the process lives. */
     bool has_orphans;        /* A lock call has failed, and the cluster may still grant it. */
+    uint64_t orphaned_ns;    /* The mount's clock when the latest such call returned. */
     bool has_orphaned_lease; /* The same for a call that acquires a lease. */
     bool is_closing;         /* It closes all its files as soon as its calls return. */
     unsigned path, to;       /* The path that it uses, and the target of a rename or link. */
