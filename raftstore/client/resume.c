@@ -408,8 +408,8 @@ uint64_t client_claimable_of_call(const struct client *c, uint64_t call_id, uint
         if (is_of_call(k, call_id, op))
             return k->id;
     }
-    for (size_t i = 0; i < SEND_QUEUES;
-         i++) { /* A change whose session has ended is unsent again. */
+    /* A change whose session has ended is unsent again. */
+    for (size_t i = 0; i < SEND_QUEUES; i++) {
         TAILQ_FOREACH(k, &c->commands.queues[i], link) {
             if (is_of_call(k, call_id, op))
                 return k->id;
