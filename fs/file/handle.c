@@ -90,7 +90,11 @@ void handle_drop_snapshot(struct handle *h)
 
 void handle_end_conversion(struct handle *h, bool is_lost)
 {
-    h->lost |= is_lost && referent_is(h, REFERENT_CONVERTING);
+    if (is_lost && referent_is(h, REFERENT_CONVERTING)) {
+        h->lost = true;
+        if (h->lease != NULL)
+            leases_give_up(h->lease);
+    }
     referent_apply(h, ON_REFUSE);
 }
 

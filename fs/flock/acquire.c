@@ -122,6 +122,8 @@ static void settle_lease(struct lock_request *r, const Hf__Result *grant, bool u
         lock_owner_changed(r->lock_owner);
     if (!granted)
         handle_end_conversion(r->handle, unknown);
+    if (unknown || (granted && is_orphan(r))) /* The job has neither the lease nor the lock. */
+        leases_give_up(lease);
     if (unknown)
         leases_lost(lease, loss_cause(LOSS_UNCONFIRMED));
     else if (granted)

@@ -431,6 +431,7 @@ void leases_not_released(struct lease *h)
         return;
     assert(!h->remembered);
     h->state = LEASE_LIVE; /* The deadline timer still ends the lease on expiry. */
+    h->is_given_up = h->is_given_up && h->is_gone; /* A later loss needs its own report. */
     h->table->n_live++;
     if (h->is_gone)
         leases_lost(h, loss_cause(LOSS_UNKNOWN));
@@ -482,7 +483,7 @@ static void end_lease(struct lease *h, const struct loss_cause *cause)
     h->for_request = false;
     h->lost = cause != NULL;
     lease_changed(h);
-    if (cause != NULL && h->table->on_lost != NULL)
+    if (cause != NULL && !h->is_given_up && h->table->on_lost != NULL)
         h->table->on_lost(h->table->arg, h, *cause);
     if (h->table->on_ended != NULL)
         h->table->on_ended(h->table->arg, h);
@@ -501,6 +502,14 @@ void leases_ended(struct lease *h)
 void leases_lost(struct lease *h, struct loss_cause cause)
 {
     end_lease(h, &cause);
+}
+
+void leases_give_up(struct lease *h)
+{
+    bool is_reported = h->is_given_up || (h->lost && h->grace_ms == 0);
+    h->is_given_up = true;
+    if (!is_reported && !h->table->closed && h->table->on_lost != NULL)
+        h->table->on_lost(h->table->arg, h, loss_cause(LOSS_UNCONFIRMED));
 }
 
 void leases_gone(struct lease *h, struct loss_cause cause)

@@ -67,6 +67,7 @@ struct lease {
     bool is_gone;
     /* In state LEASE_ENDED: the lease expired, or another client broke or released it. */
     bool lost;
+    bool is_given_up; /* leases_give_up() has reported the loss.  Not saved. */
     bool
         is_provisional_dir; /* A mkdir lease that ends when an entry is created in the directory. */
     /* The lease ended on purpose and its file remains: an flock or fcntl lock replaced it, or it
@@ -284,6 +285,10 @@ void leases_ended(struct lease *h);
 
 /* End a lease and report it as lost.  The table remembers it for a while. */
 void leases_lost(struct lease *h, struct loss_cause cause);
+
+/* Report the loss of a lease that a failed call may have ended, but leave its state to the result.
+ * A lost lease is reported again only to end its grace period, which a release would not observe. */
+void leases_give_up(struct lease *h);
 
 /* End a lease that the cluster no longer has.  It is lost unless its holder is releasing it. */
 void leases_gone(struct lease *h, struct loss_cause cause);

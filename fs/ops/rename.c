@@ -46,6 +46,16 @@ static bool is_held(const struct lease_change *a)
     return a->result->deadline_boot_ns > clock_boot_ns(clock_system());
 }
 
+/* Release the lease under either name, unless it must expire because its job is in its grace period. */
+static void give_up(const struct lease_change *a)
+{
+    struct lease *h = a->lease;
+    if (h != NULL && h->state == LEASE_LIVE)
+        leases_give_up(h);
+    if (h == NULL || !h->lost || h->grace_ms == 0)
+        cluster_release(a->request.fs, a->path, a->token);
+}
+
 static void on_renamed(struct lease_change *a, int error)
 {
     struct fs *fs = a->request.fs;
@@ -64,7 +74,7 @@ static void on_renamed(struct lease_change *a, int error)
     bool late = done > 0 ? !is_held(a)
                          : error == ENOENT && a->result != NULL && a->result->result->repeated_;
     if ((done < 0 && a->token != 0) || late)
-        cluster_release(fs, a->path, a->token); /* Releases the lease under either name. */
+        give_up(a);
     if (late)
         error = ETIMEDOUT;
     fuse_request_reply_errno(&a->request, error);

@@ -17,8 +17,12 @@ static void settle_lock(struct fs *fs, const char *path, const Hf__Command *comm
 {
     struct lock_owner *l = lock_owner_with_text(fs, pack_bytes(command->owner));
     bool releases = command->op == LOCK_OP_RELEASE;
+    struct lease *replaced =
+        (command->flags & LOCK_F_LEAVE) != 0 ? leases_find(&fs->leases, command->token) : NULL;
     if (releases)
         flock_restore_release(fs, path, command);
+    else if (replaced != NULL)
+        leases_give_up(replaced);
     if (l == NULL || l->lost || flock_restore_rollback(l, command))
         return;
     if (l->ranges.n == 0 && l->covers == NULL)
@@ -39,6 +43,8 @@ static void settle_lease(struct fs *fs, const char *path, const Hf__Command *com
     LOG_WARN("releasing a lease after a daemon restart: the outcome of the last request for the "
              "lease is unknown",
              "path=%s token=%" PRIu64, log_quote(bytes_str(path)), h->token);
+    if (h->state == LEASE_LIVE && command->op == LOCK_OP_RENAME)
+        leases_give_up(h);
     cluster_release(fs, path, h->token);
 }
 

@@ -46,6 +46,11 @@ void lease_file_closed(struct lease *h)
     h->is_open = false;
 }
 
+void leases_give_up(struct lease *h)
+{
+    h->is_given_up = true;
+}
+
 bool lease_is_live(struct lease *h)
 {
     return h->state == LEASE_LIVE;

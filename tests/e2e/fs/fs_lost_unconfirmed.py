@@ -1,45 +1,53 @@
-"""A job ends before the next grant if the first `renew` of its locked file gets no result."""
+"""A job ends before the next grant if a call that can end its lock gets no result."""
 import contextlib
+import itertools
 import os
 import signal
 import subprocess
 import sys
-import time
 
 from cluster import wait_for
 from races import EXCL, attempt, check_all, racing
 
-# seconds: 15
+# seconds: 40
 OPTIONS = None
 TTL_MS = 3500  # Less than the watchdog allows a daemon that has announced no deadline.
-# The worker is a separate process, because even SIGKILL does not end the write.
+# The worker is a separate process, because even SIGKILL does not end the call.
 HOLDER = """import fcntl, os, signal, subprocess, sys, time
 signal.signal(signal.SIGTERM, signal.SIG_IGN)
 fd = os.open(sys.argv[1], os.O_CREAT | os.O_EXCL | os.O_RDWR)
-fcntl.flock(fd, fcntl.LOCK_EX)
-print(subprocess.Popen(["sleep", "600"]).pid, flush=True)
+%s
+print(subprocess.Popen(["sleep", "600"], stdout=subprocess.DEVNULL).pid, flush=True)
 input()
 try:
-    os.write(fd, b"renew")
+    %s
 finally:
+    print(flush=True)
     time.sleep(600)
 """
+TRY = "fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)"
+# The preparation, and the call that gets no result.
+CALLS = {
+    # During the sleep, a heartbeat withdraws the deadline of the first lease.
+    "first renew": (f"{TRY}; time.sleep({TTL_MS / 4000})", 'os.write(fd, b"renew")'),
+    "flock": ("", TRY),
+    "flock after reopening": ("os.close(fd); fd = os.open(sys.argv[1], os.O_RDWR)", TRY),
+    "rename": ("", 'os.rename(sys.argv[1], sys.argv[1] + ".new")'),
+}
 
 
 @contextlib.contextmanager
-def renewing(host, start):
-    """Start a job whose `renew` waits in the gate.  Yield the PID of its worker."""
-    def renew():
+def calling(host, call, start):
+    """Start a job whose call waits in the gate.  Yield the PID of its worker, and the thread that awaits the call."""
+    def proceed():
         holder.stdin.write(b"\n")
-        holder.wait()
+        holder.stdout.readline()
 
-    with subprocess.Popen([sys.executable, "-c", HOLDER, host.path("job")], stdin=subprocess.PIPE,
+    with subprocess.Popen([sys.executable, "-c", HOLDER % CALLS[call], host.path("job")], stdin=subprocess.PIPE,
                           stdout=subprocess.PIPE, bufsize=0, start_new_session=True) as holder:
         try:
             worker = int(holder.stdout.readline())
-            time.sleep(TTL_MS / 1000 / 4)  # A heartbeat withdraws the deadline of the first lease.
-            start(renew)
-            yield worker
+            yield worker, start(proceed)
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(holder.pid, signal.SIGKILL)
@@ -56,16 +64,17 @@ def was_killed(pid):
 
 
 def test_job_gets_no_grace_period_when_the_mount_gives_up_its_lock():
-    def check(start):
+    def check(call, start):
         a, b = race.hosts()
-        with renewing(a, start) as worker:
-            wait_for(lambda: a.lock_name("job") in race.mounts[0].process.text())
+        with calling(a, call, start) as (worker, thread):
+            thread.returned()
             race.gate.release()
             wait_for(lambda: attempt(b.flock, "job") == "ok")
+            wait_for(lambda: attempt(b.flock, "job.new") == "ok")
             assert was_killed(worker), "the job runs beside the next holder"
 
     with racing("lost=TERM,grace=10m,timeout=3s", "") as race:
-        check_all(check, [(race.gate.start_held,), (race.gate.start_applied,)])
+        check_all(check, itertools.product(CALLS, (race.gate.start_held, race.gate.start_applied)))
 
 
 def test_job_ends_before_its_new_lease_if_the_daemon_hangs_or_crashes():
@@ -73,7 +82,7 @@ def test_job_ends_before_its_new_lease_if_the_daemon_hangs_or_crashes():
         with racing(f"lost=KILL,ttl={TTL_MS}ms,session_ttl=10m,timeout=10m", "") as race:
             a, b = race.hosts()
             daemon = race.mounts[0].daemon()
-            with renewing(a, race.gate.start_applied) as worker:
+            with calling(a, "first renew", race.gate.start_applied) as (worker, _):
                 race.gate.partition()
                 os.kill(daemon, fault)
                 wait_for(lambda: attempt(b.open, "job", EXCL) == "ok")
