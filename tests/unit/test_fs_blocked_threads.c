@@ -51,7 +51,7 @@ static void step_examines_no_more_threads_than_its_budget(void **state)
     (void)pthread_barrier_wait(&barrier);
     for (unsigned i = 0; i < N_THREADS; i++)
         assert_int_equal(pthread_join(threads[i], NULL), 0);
-    assert_in_range(n_steps, N_THREADS / BUDGET, 2 * N_THREADS / BUDGET);
+    assert_uint_in_range(n_steps, N_THREADS / BUDGET, 2 * N_THREADS / BUDGET);
 }
 
 static void running_thread_is_found_only_after_the_first_step(void **state)

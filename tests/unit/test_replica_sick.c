@@ -142,7 +142,7 @@ static void test_only_a_slowly_elected_leader_waits_for_its_clients(void **state
 {
     (void)state;
     assert_int_equal(size_of_first_batch(10), 1);
-    assert_in_range(size_of_first_batch(300), 2, 3);
+    assert_uint_in_range(size_of_first_batch(300), 2, 3);
 }
 
 /* Both followers respond, but have stored only the entries up to `index`. */
