@@ -368,6 +368,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     fuzz_require(TAILQ_EMPTY(&gw.acquires) && TAILQ_EMPTY(&gw.any_acquires) && gw.polls == NULL &&
                      gw.n_commands == 0,
                  "something is left");
+    history_queue_close(&gw);
     authenticator_close(gw.guard, free, NULL);
     free(gw.metrics);
     return 0;
