@@ -83,7 +83,10 @@ void process_reinstate(struct process *p)
     p->must_exit |= keeps;
     p->is_reinstating = true;
     p->ttl_ms = m->options.ttl_ms;
-    /* The mount gives up the lock after half the TTL, well before the new lease can expire. */
-    p->lease_until_ns = mount_now_ns(m) + p->ttl_ms * NS_PER_MS / 2;
+    /* The mount gives up the lock at its timeout, which is rounded to milliseconds, or after half the
+     * TTL, well before the new lease can expire. */
+    uint64_t timeout_ns = (m->options.timeout_ms - 1) * NS_PER_MS,
+             half_ns = p->ttl_ms * NS_PER_MS / 2;
+    p->lease_until_ns = mount_now_ns(m) + (timeout_ns < half_ns ? timeout_ns : half_ns);
     call_write(process_call(p, text, on_written), f->ino, text, 0, &f->fi);
 }
