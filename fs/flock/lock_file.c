@@ -111,7 +111,9 @@ bool lock_file_may_move(const struct lock_file *f)
             return false;
         /* A holder's request by name could arrive after the rename, and lock a second file. */
         TAILQ_FOREACH(r, &l->requests, link) {
-            if (lock_owner_holds(l) || r->is_granted || cluster_lacks_ids(f->fs))
+            /* A grant that is being checked is checked again, like one that arrives meanwhile. */
+            bool has_grant = r->is_granted && r->doubted_token == 0;
+            if (lock_owner_holds(l) || has_grant || cluster_lacks_ids(f->fs))
                 return false;
         }
     }
