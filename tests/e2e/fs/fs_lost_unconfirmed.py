@@ -71,7 +71,7 @@ def test_job_gets_no_grace_period_when_the_mount_gives_up_its_lock():
             race.gate.release()
             wait_for(lambda: attempt(b.flock, "job") == "ok")
             wait_for(lambda: attempt(b.flock, "job.new") == "ok")
-            assert was_killed(worker), "the job runs beside the next holder"
+            assert was_killed(worker), "the job still runs after the next grant"
 
     with racing("lost=TERM,grace=10m,timeout=3s", "") as race:
         check_all(check, itertools.product(CALLS, (race.gate.start_held, race.gate.start_applied)))
@@ -86,6 +86,6 @@ def test_job_ends_before_its_new_lease_if_the_daemon_hangs_or_crashes():
                 race.gate.partition()
                 os.kill(daemon, fault)
                 wait_for(lambda: attempt(b.open, "job", EXCL) == "ok")
-                assert was_killed(worker), "the job runs beside the next holder"
+                assert was_killed(worker), "the job still runs after the next grant"
 
     check_all(check, zip((signal.SIGSTOP, signal.SIGKILL)))
