@@ -1,7 +1,6 @@
 #include "fs/loss/job_signal.h"
 
 #include "fs/loss/freeze.h"
-#include "fs/sys/signaled.h"
 #include "raftstore/base/proc.h"
 
 #include <signal.h>
@@ -14,14 +13,9 @@ static bool freezes(const struct job_signal *s)
 
 static void send_once(const struct job_signal *s, struct process_id member, uint32_t uid)
 {
-    struct signal_queue *queue = &s->fs->signals;
     uint64_t deadline_boot_ns =
         s->search.signal == s->fs->options->lost_signal ? s->deadline_boot_ns : 0;
-    if (signaled_has_expiry(member, deadline_boot_ns))
-        return;
-    signal_queue_send(queue, member, uid, s->search.signal);
-    if (STAILQ_EMPTY(&queue->pending)) /* A pending signal does not survive a crash. */
-        signaled_add_expiry(member, deadline_boot_ns);
+    signal_queue_send_once(&s->fs->signals, member, uid, s->search.signal, deadline_boot_ns);
 }
 
 static void visit(void *arg, struct process_id member, uint32_t uid)

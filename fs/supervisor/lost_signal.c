@@ -254,13 +254,10 @@ struct sender {
 static void visit(void *arg, struct process_id member, uint32_t uid)
 {
     const struct sender *s = arg;
-    if (!signaled_has_expiry(member, s->deadline_boot_ns)) {
-        int r = process_signal(member, uid, s->search.signal);
-        if (r == 0)
-            signaled_add_expiry(member, s->deadline_boot_ns);
+    int r = signaled_send_once(member, uid, s->search.signal, s->deadline_boot_ns);
+    if (r != -EALREADY)
         LOG_WARN("signaling the holder of a lock that was lost while the mount had no daemon",
                  "pid=%u signal=%d result=%d", member.pid, s->search.signal, r);
-    }
     if (s->kill_boot_ns != 0)
         schedule_kill(s->holders,
                       (struct scheduled_kill){s->kill_boot_ns, member, NULL, uid, s->since});

@@ -2,8 +2,8 @@
  * option `lost=`, then with SIGKILL when the period of the option `grace=` expires.
  *
  * The supervisor reads the holders and their deadlines from the saved state of a dead daemon, and
- * discards them when the next daemon is ready.  That daemon finds the same deadlines expired, so a
- * holder may receive the signal twice. */
+ * discards them when the next daemon is ready.  That daemon finds the same deadlines expired, so both
+ * use signaled_send_once(). */
 #ifndef HOLDFAST_FS_SUPERVISOR_LOST_SIGNAL_H
 #define HOLDFAST_FS_SUPERVISOR_LOST_SIGNAL_H
 

@@ -22,6 +22,13 @@ void signal_queue_init(struct signal_queue *q, uv_loop_t *loop);
  * ignored. */
 void signal_queue_send(struct signal_queue *q, struct process_id process, uid_t uid, int number);
 
+/* Like signal_queue_send(), but report the expiry of a lock only once (see signaled_send_once()). */
+void signal_queue_send_once(struct signal_queue *q,
+                            struct process_id process,
+                            uid_t uid,
+                            int number,
+                            uint64_t deadline_boot_ns);
+
 /* Make a last attempt for the pending signals.  Later signals get one attempt each. */
 void signal_queue_close(struct signal_queue *q);
 

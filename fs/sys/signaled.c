@@ -2,6 +2,7 @@
 
 #include "raftstore/base/clock.h"
 
+#include <errno.h>
 #include <stdatomic.h>
 #include <sys/mman.h>
 
@@ -75,18 +76,9 @@ void signaled_restore(const uint32_t *pids, const uint64_t *starts, size_t n)
         append((struct process_id){pids[i], starts[i]});
 }
 
-void signaled_add_expiry(struct process_id id, uint64_t deadline_boot_ns)
+static bool has_expiry(struct process_id id, uint64_t deadline_boot_ns)
 {
-    /* The values 0 and 1 stand for any deadline that is no longer known. */
-    if (deadline_boot_ns <= 1 || deadline_boot_ns > clock_boot_ns(clock_system()))
-        return;
-    ring->expiries[atomic_fetch_add(&ring->n_expiries, 1) % SIGNALED_MAX] =
-        (struct signaled_expiry){id, deadline_boot_ns};
-}
-
-bool signaled_has_expiry(struct process_id id, uint64_t deadline_boot_ns)
-{
-    size_t n = deadline_boot_ns != 0 ? ring->n_expiries : 0;
+    size_t n = ring->n_expiries;
     for (size_t i = 0; i < n && i < SIGNALED_MAX; i++) {
         const struct signaled_expiry *e = &ring->expiries[i];
         if (e->deadline_boot_ns == deadline_boot_ns && e->id.pid == id.pid &&
@@ -94,6 +86,19 @@ bool signaled_has_expiry(struct process_id id, uint64_t deadline_boot_ns)
             return true;
     }
     return false;
+}
+
+int signaled_send_once(struct process_id id, uint32_t uid, int number, uint64_t deadline_boot_ns)
+{
+    /* The values 0 and 1 stand for any deadline that is no longer known. */
+    bool has_expired = deadline_boot_ns > 1 && deadline_boot_ns <= clock_boot_ns(clock_system());
+    if (has_expired && has_expiry(id, deadline_boot_ns))
+        return -EALREADY;
+    int r = process_signal(id, uid, number);
+    if (has_expired && r == 0)
+        ring->expiries[atomic_fetch_add(&ring->n_expiries, 1) % SIGNALED_MAX] =
+            (struct signaled_expiry){id, deadline_boot_ns};
+    return r;
 }
 
 void signaled_add_member(uint64_t token, uint32_t job, struct process_id member)

@@ -30,13 +30,15 @@ void signaled_copy(struct signaled_list *out);
 /* Fill the list from saved state, unless it has entries already. */
 void signaled_restore(const uint32_t *pids, const uint64_t *starts, size_t n);
 
-/* Record that a process has received the `lost=` signal for a lock with this deadline, so that the
- * supervisor and the daemons report an expiry only once.  Saved state does not include the record.
+/* Send the `lost=` signal for a lock with this deadline, unless the supervisor or a daemon has already
+ * sent it.  The signal is recorded after it is sent, so a crash can repeat it but never suppress it.
+ * Saved state does not include the record.
  *
  * Only a deadline that has passed is recorded, because a lock that is lost earlier may share its
- * deadline with one that is still held. */
-void signaled_add_expiry(struct process_id id, uint64_t deadline_boot_ns);
-bool signaled_has_expiry(struct process_id id, uint64_t deadline_boot_ns);
+ * deadline with one that is still held.  With a deadline of 0, the signal is always sent.
+ *
+ * Return: -EALREADY, or the result of process_signal(). */
+int signaled_send_once(struct process_id id, uint32_t uid, int number, uint64_t deadline_boot_ns);
 
 /* A signal can orphan the other members of a job, and a daemon can die before it has saved them.  Each
  * member is therefore recorded before the first signal, so that the next search finds it again.

@@ -21,6 +21,7 @@ from wire import Client, decode, one
 HELLO = 2  # Field of ClientFrame.
 SESSIONS = 4  # Value of Query.what.
 GATED_HOST = "gated"
+PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT = 17, 0x4206, 0x4207
 # The time that a test leaves for an incorrect event.  On a slow host the test can miss a bug, but it does not fail.
 WINDOW_S = 0.25
 RACE_S = 3  # The duration of a race loop.
@@ -208,7 +209,7 @@ class Race:
 
 
 @contextlib.contextmanager
-def racing(options="", other_options=None, gate_class=RequestGate):
+def racing(options="", other_options=None, gate_class=RequestGate, mount_class=Mount):
     """Yield a Race.  The other mount has the same options unless `other_options` is given."""
     def with_host(host, more):
         return ",".join(filter(None, ("host=" + host, more)))
@@ -221,7 +222,7 @@ def racing(options="", other_options=None, gate_class=RequestGate):
         try:
             node.wait_ready()
             other_options = options if other_options is None else other_options
-            with Mount(with_host(GATED_HOST, options), node.address) as m, \
+            with mount_class(with_host(GATED_HOST, options), node.address) as m, \
                     Mount(with_host("other", other_options), f"127.0.0.1:{behind}") as other:
                 race = Race((m, other), gate, behind)
                 try:
@@ -233,6 +234,21 @@ def racing(options="", other_options=None, gate_class=RequestGate):
                         host.clean_up()
         finally:
             node.close()
+
+
+@contextlib.contextmanager
+def paused_supervisor(mount):
+    """Keep the supervisor from replacing the daemon, which it does near a deadline if the host is slow.
+
+    This uses ptrace(2), because SIGSTOP would pause the daemon too."""
+    pid = mount.process.pid
+    syscall("ptrace", PTRACE_SEIZE, pid, None, None)
+    syscall("ptrace", PTRACE_INTERRUPT, pid, None, None)
+    os.waitpid(pid, 0)
+    try:
+        yield
+    finally:
+        syscall("ptrace", PTRACE_DETACH, pid, None, None)
 
 
 def attempt(call, *args):
