@@ -412,6 +412,8 @@ void lease_resume_signal(struct fs *fs, const struct lease *h)
 void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause)
 {
     signal_lease(fs, h, cause.reason);
+    if (h->lost && h->is_given_up) /* Only the grace period of a reported loss has ended. */
+        return;
     loss_log_lease(bytes_str(h->at->path), h->token, h->n_successors > 0 ? h->successors[0].pid : 0,
                    cause);
     fs->loss.on_lease_lost(fs, h);

@@ -7,9 +7,9 @@ import subprocess
 import sys
 
 from cluster import wait_for
-from races import EXCL, attempt, check_all, racing
+from races import EXCL, attempt, check_all, paused_supervisor, racing
 
-# seconds: 40
+# seconds: 55
 OPTIONS = None
 TTL_MS = 3500  # Less than the watchdog allows a daemon that has announced no deadline.
 # The worker is a separate process, because even SIGKILL does not end the call.
@@ -75,6 +75,21 @@ def test_job_gets_no_grace_period_when_the_mount_gives_up_its_lock():
 
     with racing("lost=TERM,grace=10m,timeout=3s", "") as race:
         check_all(check, itertools.product(CALLS, (race.gate.start_held, race.gate.start_applied)))
+
+
+def test_lease_that_expires_before_its_call_times_out_is_logged_once():
+    def check(call):
+        a, _ = race.hosts()
+        with calling(a, call, race.gate.start_held) as (_, thread):
+            thread.returned()
+            race.gate.release()
+            race.settle()
+            n_lines = race.mounts[0].process.text().count(f'lost" path="{a.lock_name("job")}"')
+            assert n_lines == 1, n_lines
+
+    with racing(f"lost=TERM,grace=10m,ttl={TTL_MS}ms,timeout={TTL_MS + 1000}ms", "") as race, \
+            paused_supervisor(race.mounts[0]):
+        check_all(check, zip(("flock", "rename")))
 
 
 def test_job_ends_before_its_new_lease_if_the_daemon_hangs_or_crashes():
