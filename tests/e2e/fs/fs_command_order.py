@@ -10,7 +10,7 @@ from fs_survives import kill
 from fs_survives_locks import Call
 from gate import COMMAND, QUERY
 from races import (CHANGES, EXCL, SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, check_all, handled_signal,
-                   outcome, populate, racing, snapshot, syscall)
+                   outcome, paused_supervisor, populate, racing, snapshot, syscall)
 
 # seconds: 25
 OPTIONS = None
@@ -344,7 +344,8 @@ def break_after_session_timeout(options):
     signals = []
     before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
     try:
-        with racing(f"{options},session_ttl={SHORT_TTL_MS}ms,timeout=60s", "") as race:
+        with racing(f"{options},session_ttl={SHORT_TTL_MS}ms,timeout=60s", "") as race, \
+                paused_supervisor(race.mounts[0]):
             a, b = race.hosts()
             b.write("state", b"text")
             a.flock("job")
