@@ -182,6 +182,7 @@ static void resume_signal(struct pass *pass, struct lock_owner *l)
         return;
     l->is_ending = true;
     job_signal_begin_loss(&s, fs, GRACE_LOCK, client_session_grace_end_boot_ns(fs->client));
+    s.deadline_boot_ns = client_info(fs->client).session_deadline_boot_ns;
     (void)job_signal_lock(&s, l);
     job_signal_end(&s);
 }
