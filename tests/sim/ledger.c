@@ -44,17 +44,23 @@ struct session_record {
     size_t n_told;
 };
 
+struct departure {
+    uint64_t path_sum; /* check_hash() of the path that a hold has left. */
+    uint64_t stamp_ns;
+};
+
 struct token_record {
     uint64_t token;
-    uint64_t promised_ns; /* Latest deadline in the log; 0 = bound to a session. */
-    uint64_t renewed_ns;  /* Stamp at which that deadline was set. */
-    uint64_t acked_ns;    /* Highest one acknowledged to a client; 0 = none. */
-    uint64_t ended_ns;    /* Stamp at which it ended; 0 = not. */
-    uint64_t upgraded_ns; /* Stamp at which an upgrade replaced the token; 0 if none has. */
-    uint64_t taken_index; /* Log index at which another client broke or released it. */
-    uint64_t owner_sum;   /* check_hash() of its owner. */
-    uint64_t path_sum;    /* check_hash() of the lock's current path. */
-    uint64_t former_path_sum, moved_ns; /* Before the latest rename, and its stamp. */
+    uint64_t promised_ns;         /* Latest deadline in the log; 0 = bound to a session. */
+    uint64_t renewed_ns;          /* Stamp at which that deadline was set. */
+    uint64_t acked_ns;            /* Highest one acknowledged to a client; 0 = none. */
+    uint64_t ended_ns;            /* Stamp at which it ended; 0 = not. */
+    uint64_t upgraded_ns;         /* Stamp at which an upgrade replaced the token; 0 if none has. */
+    uint64_t taken_index;         /* Log index at which another client broke or released it. */
+    uint64_t owner_sum;           /* check_hash() of its owner. */
+    uint64_t path_sum;            /* check_hash() of the lock's current path. */
+    struct departure *departures; /* Its renames, oldest first. */
+    size_t n_departures, n_departures_alloc;
     uint64_t granted_index;
     uint64_t granted_ns, start, end; /* As granted, like `exclusive`. */
     bool exclusive;
@@ -85,6 +91,8 @@ void ledger_free(struct ledger *l)
     for (size_t i = 0; i < l->n_sessions; i++)
         free(l->sessions[i].told);
     free(l->sessions);
+    for (size_t i = 0; i < l->n_tokens; i++)
+        free(l->tokens[i].departures);
     free(l->tokens);
     buf_deinit(&l->robbed);
     free(l);
@@ -145,6 +153,12 @@ static void token_upgraded(struct world *w, const struct lock_effect *e)
     token_granted(w, e);
 }
 
+static void add_departure(struct token_record *t, uint64_t stamp_ns)
+{
+    ARRAY_RESERVE(t->departures, t->n_departures, t->n_departures_alloc);
+    t->departures[t->n_departures++] = (struct departure){t->path_sum, stamp_ns};
+}
+
 /* A process remembers only its newest token, whose range it may have unlocked, so all tokens of the
  * owner at the old path move. */
 static void token_moved(struct world *w, const struct lock_effect *e)
@@ -154,8 +168,7 @@ static void token_moved(struct world *w, const struct lock_effect *e)
     for (size_t i = 0; i < l->n_tokens; i++) {
         if (l->tokens[i].owner_sum != owner_sum || l->tokens[i].path_sum != from_sum)
             continue;
-        l->tokens[i].former_path_sum = from_sum;
-        l->tokens[i].moved_ns = l->last_stamp_ns;
+        add_departure(&l->tokens[i], l->last_stamp_ns);
         l->tokens[i].path_sum = check_hash(e->path2);
         l->tokens[i].was_renamed = true;
         /* The earlier release was partial, so the rest of the hold has blocked waiters until now. */
@@ -534,9 +547,12 @@ static uint64_t blocked_until(const struct line *l,
                                               : UINT64_MAX;
     if (conflicts(l, h, v, path_sum))
         return until_ns;
-    if (h->former_path_sum != path_sum || !conflicts(l, h, v, h->path_sum))
-        return 0;
-    return until_ns < h->moved_ns ? until_ns : h->moved_ns;
+    for (size_t i = h->n_departures; i > 0; i--) {
+        const struct departure *d = &h->departures[i - 1];
+        if (d->path_sum == path_sum && conflicts(l, h, v, h->path_sum))
+            return until_ns < d->stamp_ns ? until_ns : d->stamp_ns;
+    }
+    return 0;
 }
 
 /* Return a lower bound of the waiter's patience after its first yield: twice the lowest age at
