@@ -53,6 +53,7 @@ struct token_record {
     uint64_t token;
     uint64_t promised_ns;         /* Latest deadline in the log; 0 = bound to a session. */
     uint64_t renewed_ns;          /* Stamp at which that deadline was set. */
+    uint64_t renewed_world_ns;    /* The same in world time, which also runs without a leader. */
     uint64_t acked_ns;            /* Highest one acknowledged to a client; 0 = none. */
     uint64_t ended_ns;            /* Stamp at which it ended; 0 = not. */
     uint64_t upgraded_ns;         /* Stamp at which an upgrade replaced the token; 0 if none has. */
@@ -130,6 +131,7 @@ static void token_granted(struct world *w, const struct lock_effect *e)
         .token = e->token,
         .promised_ns = e->deadline_ns,
         .renewed_ns = l->last_stamp_ns,
+        .renewed_world_ns = world_now_ns(w),
         .owner_sum = check_hash(e->owner),
         .path_sum = check_hash(e->path),
         .granted_index = l->index,
@@ -200,6 +202,8 @@ bool world_lease_ends_within(const struct world *w, uint64_t token, uint64_t spa
     if (t == NULL)
         return false;
     uint64_t until_ns = w->ledger->last_stamp_ns + span_ns;
+    uint64_t holder_ns = t->renewed_ns + (world_now_ns(w) - t->renewed_world_ns);
+    until_ns = holder_ns > until_ns ? holder_ns : until_ns;
     /* The holder's margin for clock drift grows from the latest renewal on. */
     until_ns += (until_ns - t->renewed_ns) / 127 + 6 * MS;
     return t->ended_ns != 0 || (t->promised_ns != 0 && t->promised_ns <= until_ns);
@@ -739,13 +743,15 @@ static void turn_check(struct world *w,
 
 /* ---- Effects ----------------------------------------------------------------------------- */
 
-static void prolonged(struct ledger *l, const struct lock_effect *e)
+static void prolonged(struct world *w, const struct lock_effect *e)
 {
+    struct ledger *l = w->ledger;
     struct token_record *t = token_find(l, e->token);
     if (t == NULL || t->promised_ns == e->deadline_ns)
         return;
     t->promised_ns = e->deadline_ns;
     t->renewed_ns = l->last_stamp_ns;
+    t->renewed_world_ns = world_now_ns(w);
 }
 
 static void trace(const struct world *w, const struct lock_effect *e, uint64_t stamp_ns)
@@ -800,13 +806,13 @@ static void effect_check(struct world *w,
     case LOCK_EFFECT_CONVERTED: /* The token may or may not change. */
         if (token_find(l, e->token) == NULL)
             token_upgraded(w, e);
-        prolonged(l, e);
+        prolonged(w, e);
         break;
     case LOCK_EFFECT_RENAMED:
         token_moved(w, e);
         break;
     case LOCK_EFFECT_RENEWED:
-        prolonged(l, e);
+        prolonged(w, e);
         break;
     case LOCK_EFFECT_ENDED:
         l->ended = e;
