@@ -121,10 +121,10 @@ static void follow_rename(struct file_change *c)
         name_lock_bind_new_name(fs, &c->to, c->file_id, c->index);
     }
     /* The file's creator may have the original lease's inode open, which differs from the inode
-     * that later lookups found. Update both. */
+     * that later lookups found. Update both, unless a descriptor of the lease locks a former name. */
     struct inode *made =
         c->inode->file_id != 0 ? inode_of_lease(&fs->inodes, c->inode->file_id) : NULL;
-    if (made != NULL) {
+    if (made != NULL && !lock_owners_keep_inode(fs, made, c->to.path)) {
         made->had_links |= c->inode->had_links;
         inode_changed(made);
         inode_found(&fs->inodes, made, directory, c->to.path);

@@ -583,3 +583,23 @@ def test_former_waiter_owns_its_lock_in_a_sticky_directory_after_a_remote_link()
 
     with racing() as race:
         check_all(check, (("job",), ("second",)))
+
+
+def test_descriptor_that_locks_the_former_name_of_a_lease_does_not_follow_its_file():
+    """Another host publishes its temporary file, and the descriptor's host renames that file again."""
+    def check(lock, name):
+        a, b = race.hosts()
+        os.mkdir(a.path("sub"))
+        lease = b.open("job", EXCL)
+        fd = a.open("job", os.O_RDWR)
+        os.write(lease, b"original")
+        b.rename("job", "moved")
+        lock(fd, fcntl.LOCK_EX)
+        a.rename("moved", name)
+        assert os.pread(fd, 8, 0) != b"original", "the descriptor reads a file that it has not locked"
+        os.pwrite(fd, b"replaced", 0)
+        assert (b.read("job"), b.read(name)) == (b"replaced", b"original")
+        assert (attempt(b.flock, "job"), attempt(b.flock, name)) == ("EAGAIN", "ok")
+
+    with racing("", "files") as race:
+        check_all(check, itertools.product((fcntl.flock, fcntl.lockf), ("last", "sub/last")))
