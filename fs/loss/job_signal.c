@@ -1,7 +1,6 @@
 #include "fs/loss/job_signal.h"
 
 #include "fs/loss/freeze.h"
-#include "raftstore/base/proc.h"
 
 #include <signal.h>
 #include <stdlib.h>
@@ -72,18 +71,6 @@ void job_signal_set_reason(struct job_signal *s, enum loss_reason reason)
         s->search.signal = SIGKILL;
 }
 
-static void list_other_openers(const struct handle *h, struct id_list *out)
-{
-    const struct handle *other;
-    LIST_FOREACH(other, &h->inode->handles, in_inode) {
-        if (other == h)
-            continue;
-        id_list_add(out, (uint32_t)proc_status_number(other->opener, "Tgid", 10, 0));
-        for (size_t i = 0; i < other->heirs.pids.n; i++)
-            id_list_add(out, other->heirs.pids.ids[i]);
-    }
-}
-
 /* @h: the locked descriptor; may be NULL. */
 static bool signal_job(struct job_signal *s, struct lock_job *job, struct handle *h)
 {
@@ -93,8 +80,6 @@ static bool signal_job(struct job_signal *s, struct lock_job *job, struct handle
             s->fs->mount_state.device,
             {inode_st_ino(h->inode), h->opened_ino, inode_public_number(h->inode->number)}};
         job->has_other_opens = h->inode->n_open > 1 || h->lease != NULL;
-        if (h->heirs.is_incomplete)
-            list_other_openers(h, &job->other_openers);
         if (s->kill_boot_ns != 0 && h->kill_boot_ns == 0 && !freezes(s)) {
             h->kill_boot_ns = s->kill_boot_ns;
             h->kill_uid = job->uid;
@@ -102,7 +87,6 @@ static bool signal_job(struct job_signal *s, struct lock_job *job, struct handle
         handle_changed(h);
     }
     bool found = job_search_add(&s->search, job);
-    free(job->other_openers.ids);
     if (!found) /* The lock still stays until the period ends. */
         track(s, (struct process_id){0, 0}, job);
     return found;

@@ -34,7 +34,6 @@ bool ops_reply_create(fuse_req_t req, struct handle *h, struct fuse_file_info fi
     struct fuse_entry_param entry = {.ino = h->inode->number, .attr_timeout = timeout_s};
     name_access_create(req, h);
     h->fork_stamp = job_fork_stamp();
-    h->opener = (uint32_t)fuse_req_ctx(req)->pid;
     handle_changed(h);
     attr_inode(h->inode, &entry.attr);
     fi.fh = h->number;
@@ -137,7 +136,6 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         fs_notify_attr_changed(fs, inode->number);
     handle->seen = inode->state; /* From the lookup that preceded this open. */
     handle->fork_stamp = job_fork_stamp();
-    handle->opener = (uint32_t)fuse_req_ctx(req)->pid;
     poll_on_open(handle, fi->flags);
     handle_changed(handle);
     fi->fh = handle->number;

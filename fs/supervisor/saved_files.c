@@ -57,7 +57,6 @@ add_handle(struct saved_files *files, const struct identities *all, const Saved_
                       inode_public_number(m->inode)}},
         .kill_boot_ns = m->kill_boot_ns,
         .kill_uid = m->kill_uid,
-        .heirs.is_incomplete = m->has_unknown_heirs,
     };
     for (size_t i = 0; i < m->n_heirs; i++)
         id_list_add(&f->heirs.pids, m->heirs[i]);

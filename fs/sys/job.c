@@ -8,7 +8,6 @@
 
 #include <errno.h>
 #include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <uthash.h>
 
@@ -18,7 +17,6 @@
 #define THREADS_MAX     2048u
 #define FEW_THREADS     64u /* The children of this many threads can be listed at no notable cost. */
 #define ROUNDS_MAX      16u /* Searches for children that were forked just before a signal. */
-#define ANCESTORS_MAX   64u
 
 /* What a process's parent implies for its membership. */
 enum descent {
@@ -229,38 +227,6 @@ static void examine_queue(struct job_walk *w)
         examine(w, process_at(w->search, w->queue.ids[w->n_examined++]));
 }
 
-/* Return true if the process, or an ancestor that started `since`, uses another descriptor. */
-static bool uses_other_open(const struct lock_job *job, uint32_t pid, struct job_origin since)
-{
-    for (unsigned i = 0; job->other_openers.n > 0 && pid != 0 && i < ANCESTORS_MAX; i++) {
-        if (!process_started_since(pid, since))
-            break;
-        if (id_list_has(&job->other_openers, pid))
-            return true;
-        pid = process_parent_of(pid);
-    }
-    return false;
-}
-
-/* Search all processes for those that have the descriptor but descend from no heir. */
-static void queue_orphans(struct job_walk *w)
-{
-    const struct lock_job *job = w->job;
-    struct job_origin since = {job->n_successors > 0 ? job->successors[0].start : 0};
-    struct id_list all = {0};
-    if (job->heirs == NULL || !job->heirs->is_incomplete)
-        return;
-    (void)process_list_all(&all);
-    for (size_t i = 0; i < all.n; i++) {
-        struct job_process *p = process_at(w->search, all.ids[i]);
-        if (!p->is_examined && process_started_since(all.ids[i], since) &&
-            has_descriptor(w, p, w->holder) && !p->descriptors.is_hidden &&
-            !uses_other_open(job, all.ids[i], since))
-            enqueue(w, all.ids[i], DESCENT_OTHER);
-    }
-    free(all.ids);
-}
-
 /* An ancestor in another session is a service such as cron(8) or sshd(8). */
 static bool is_in_session(const struct lock_job *job, unsigned index)
 {
@@ -315,8 +281,6 @@ static void collect(struct job_walk *w)
         add(w, w->holder, true);
     for (size_t i = 0; job->heirs != NULL && i < job->heirs->pids.n; i++)
         enqueue(w, job->heirs->pids.ids[i], DESCENT_OTHER);
-    examine_queue(w);
-    queue_orphans(w);
     examine_queue(w);
     if (w->holder == NULL && (w->holder = find_ancestor(w)) != NULL)
         add(w, w->holder, true);
@@ -396,31 +360,14 @@ void job_search_end(struct job_search *s)
     }
 }
 
-/* Return true if the thread's process is exiting, and has had another thread.  That may be gone
- * already, but its page faults stay in the total of the process. */
-static bool exits_with_threads(uint32_t tid)
-{
-    char name[32], thread[PROC_STAT_BYTES], process[PROC_STAT_BYTES];
-    if (proc_memory(tid).total != 0)
-        return false;
-    (void)snprintf(name, sizeof name, "task/%u/stat", tid);
-    (void)proc_read(tid, name, thread, sizeof thread);
-    (void)proc_read(tid, "stat", process, sizeof process);
-    return proc_stat_number(process, PROC_STAT_THREADS) > 1 ||
-           proc_stat_number(process, PROC_STAT_MINOR_FAULTS) !=
-               proc_stat_number(thread, PROC_STAT_MINOR_FAULTS);
-}
-
 bool job_note_close(struct heirs *heirs, uint32_t tid, bool is_thorough)
 {
     size_t n = heirs->pids.n;
     if (tid == 0)
         return false;
-    bool is_hiding = !heirs->is_incomplete && exits_with_threads(tid);
-    heirs->is_incomplete |= is_hiding;
     (void)process_list_children(tid, is_thorough ? FEW_THREADS : 0, &heirs->pids);
     if (heirs->pids.n == n)
-        return is_hiding;
+        return false;
     if (n > 0)
         compact(&heirs->pids);
     return true;

@@ -9,7 +9,7 @@
  * A process that closes the descriptor, or exits, waits for the reply to FLUSH while it still has its
  * children.  The mount then records them as heirs, so every process that has inherited the descriptor
  * descends from the holder or from an heir.  Only a process that has had threads can lose its children
- * before that.  After such an exit, and in no other case, a search lists all processes of the host. */
+ * before that.  They are out of reach, because nothing proves that they share the locked descriptor. */
 #ifndef HOLDFAST_FS_SYS_JOB_H
 #define HOLDFAST_FS_SYS_JOB_H
 
@@ -19,7 +19,6 @@
 /* The processes through which the users of a descriptor can be found. */
 struct heirs {
     struct id_list pids;
-    bool is_incomplete; /* A process with threads has exited. */
 };
 
 struct lock_job {
@@ -33,8 +32,6 @@ struct lock_job {
     struct heirs *heirs; /* NULL if the descriptor is closed.  A search adds the members. */
     struct file_identity file;
     bool has_other_opens; /* The file may also be open through other descriptors. */
-    struct id_list
-        other_openers; /* Their openers and heirs.  Needed only if `heirs` is incomplete. */
 };
 
 /* Return the PID of the acquiring process, which names the job, or 0. */
