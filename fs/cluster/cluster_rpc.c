@@ -229,7 +229,7 @@ static void on_released(void *arg, const struct client_result *r)
                  release->token, r->status,
                  r->result != NULL ? lock_code_name(r->result->code) : "none");
     if (h != NULL)
-        leases_ended(h);
+        lease_end(h, loss_cause(LOSS_NONE));
     free(release->path);
     free(release);
 }

@@ -127,6 +127,15 @@ static int set_lost(void *arg, const char *value)
     return options_refuse(a->ret_message, "lost= requires a signal name such as TERM, or freeze");
 }
 
+static int set_lost_scope(void *arg, const char *value)
+{
+    const struct assignment *a = arg;
+    a->options->lost_only_renewed = strcmp(value, "renewed") == 0;
+    if (a->options->lost_only_renewed || strcmp(value, "all") == 0)
+        return 0;
+    return options_refuse(a->ret_message, "lost_scope= must be all or renewed");
+}
+
 #define FIELD(member) OPTION_FIELD(struct options, member)
 
 /* The mount options.  One row may list several names, separated by ", ".  An option with neither a
@@ -161,6 +170,8 @@ static const struct option_row rows[] = {
     {"release", "sync|async", "make rm wait for a durable release, or not (sync)",
      .set = set_release},
     {"lost", "SIGNAL", "signal a process that loses a lock; or 'freeze'", .set = set_lost},
+    {"lost_scope", "all|renewed", "limit lost= to locks that the mount renews (all)",
+     .set = set_lost_scope},
     {"grace", "TIME", "send KILL this long after lost= (0: no KILL)", OPTION_DURATION,
      FIELD(grace_ms), 0, CLIENT_GRACE_MS_MAX},
     {"dirwatch", NULL, "report other mounts' changes to directory watches", OPTION_FLAG,

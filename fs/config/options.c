@@ -232,6 +232,9 @@ static int options_check(struct options *o, const struct config_file *config, ch
         r = options_refuse(ret_message, "otlp_headers= and trace_ratio= require otlp=");
     if (o->grace_ms != 0 && o->lost_signal == 0 && !o->lost_freeze)
         r = options_refuse(ret_message, "grace= requires lost=: add lost=TERM, or remove grace=");
+    if (o->lost_only_renewed && o->lost_signal == 0 && !o->lost_freeze)
+        r = options_refuse(ret_message,
+                           "lost_scope= requires lost=: add lost=TERM, or remove lost_scope=");
     if (o->is_local && o->tls != NULL)
         r = options_refuse(ret_message, "tls= cannot be used with SOURCE local");
     return r;

@@ -72,7 +72,8 @@ struct options {
     /* `lost=freeze`: send SIGSTOP to a process that loses a lock, and SIGCONT if the mount's
      * session with the cluster resumes. */
     bool lost_freeze;
-    uint64_t grace_ms; /* Delay from the loss of a lock to SIGKILL; 0: no SIGKILL. */
+    bool lost_only_renewed; /* `lost_scope=renewed`. */
+    uint64_t grace_ms;      /* Delay from the loss of a lock to SIGKILL; 0: no SIGKILL. */
     uint64_t history_age_ms, history_mib; /* Limits of the history for SOURCE `local`. */
     char *data;          /* Data directory for SOURCE `local`; NULL: the default. */
     char *host;          /* Host name that the mount reports; NULL: this machine's name. */

@@ -6,7 +6,6 @@
 #define FUSE_USE_VERSION 312
 
 #include "fs/config/options.h"
-#include "fs/core/grace_period.h"
 #include "fs/core/mkstemp_guard.h"
 #include "fs/core/mount_state.h"
 #include "fs/core/owner_id.h"
@@ -21,7 +20,6 @@
 #include "fs/lease/lease_table.h"
 #include "fs/saved/saved.h"
 #include "fs/sys/process.h"
-#include "fs/sys/signal_queue.h"
 #include "fs/sys/user_names.h"
 #include "raftstore/client/client.h"
 #include "raftstore/tls/expiry.h"
@@ -47,7 +45,6 @@ struct revalidation_queue;
 struct inotify_thread;
 struct poller;
 struct inotify_state;
-LIST_HEAD(frozen_list, frozen);
 LIST_HEAD(lock_owner_list, lock_owner);
 LIST_HEAD(poller_list, poller);
 
@@ -58,6 +55,7 @@ struct loss_hooks {
     void (*on_lease_lost)(struct fs *fs, const struct lease *lease);
     void (*wake_pollers)(struct handle *h); /* `h` may be NULL. */
     int (*fence)(struct fuse_request *r, Hf__Command *change, struct fence_list *list);
+    void (*on_jobs_ended)(struct fs *fs);
 };
 
 /* The lock that a FUSE reply grants.  It is saved with the reply for a restarted daemon, possibly
@@ -181,10 +179,11 @@ struct fs {
     struct loss_hooks loss;
     struct fence_state *fences;   /* Recent losses of locks. */
     struct lost_walk *lost_walks; /* uthash: threads whose current call must fail. */
-    struct frozen_list frozen;
-    struct grace grace;
-    struct signal_queue signals;
-    bool is_host_stopping; /* The mount is ending its jobs (fs/daemon/host_shutdown.h). */
+    struct stopping stopping;
+    struct boot_timer stop_timer; /* The next turn of `stopping`. */
+    bool has_signaled;            /* Further losses wait for that turn. */
+    /* Why the mount is ending its jobs (fs/daemon/host_shutdown.h), or LOSS_NONE. */
+    enum loss_reason ending;
     struct statvfs counts; /* The latest result of statfs(2); zeros before the first. */
     bool closed;           /* fs_close() was called: send nothing more to the kernel. */
     /* The embedded node of a standalone (`local`) mount has failed: all requests return EIO. */
@@ -208,14 +207,16 @@ struct fs {
  *
  * @dir: the absolute mount point.
  * @host: the host name that the mount reports.
- * @records: storage that survives a daemon restart; NULL if the daemon cannot be restarted. */
+ * @records: storage that survives a daemon restart; NULL if the daemon cannot be restarted.
+ * @journal: shared with the supervisor. */
 void fs_init(struct fs *fs,
              uv_loop_t *loop,
              const struct options *options,
              const char *cluster,
              const char *dir,
              const char *host,
-             struct records *records);
+             struct records *records,
+             struct job_journal *journal);
 
 /* Set the cluster client, before the first operation.  This is separate from fs_init() because the
  * client's callbacks need an initialized `fs`. */

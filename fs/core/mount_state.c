@@ -1,7 +1,6 @@
 #include "fs/core/mount_state.h"
 
 #include "fs/core/fs.h"
-#include "fs/sys/signaled.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/proc.h"
 #include "raftstore/base/version.h"
@@ -34,11 +33,6 @@ static void pack(const struct saved *s, struct buf *out)
     m.had_session = state->fs->had_session;
     m.loss_unique = state->loss_unique;
     m.device = state->device;
-    if (state->signaled != NULL) {
-        m.signaled_pids = state->signaled->pids;
-        m.signaled_starts = state->signaled->starts;
-        m.n_signaled_pids = m.n_signaled_starts = state->signaled->n;
-    }
     m.socket_key = (char *)(uintptr_t)state->socket_key;
     m.notifiers = (uint32_t *)(uintptr_t)state->notifiers;
     while (m.n_notifiers < MOUNT_STATE_NOTIFIERS && state->notifiers[m.n_notifiers] != 0)
@@ -60,7 +54,6 @@ void mount_state_begin(struct fs *fs)
 void mount_state_deinit(struct fs *fs)
 {
     buf_deinit(&fs->mount_state.init);
-    free(fs->mount_state.signaled);
 }
 
 void mount_state_check(struct fs *fs)
@@ -105,14 +98,6 @@ void mount_state_note_loss(struct fs *fs)
     saved_changed(&fs->saved, &fs->mount_state.saved);
 }
 
-void mount_state_note_signals(struct fs *fs)
-{
-    if (fs->mount_state.signaled == NULL)
-        fs->mount_state.signaled = xmalloc(sizeof *fs->mount_state.signaled);
-    signaled_copy(fs->mount_state.signaled);
-    saved_changed(&fs->saved, &fs->mount_state.saved);
-}
-
 void mount_state_set_device(struct fs *fs, uint64_t device)
 {
     fs->mount_state.device = device;
@@ -142,7 +127,6 @@ static void set(struct fs *fs, uint64_t place, const Saved__Mount *m)
         state->notifiers[i] = m->notifiers[i];
     state->device = m->device;
     state->saved.place = place;
-    mount_state_note_signals(fs); /* The supervisor has restored the list. */
 }
 
 int mount_state_restore(struct fs *fs)

@@ -34,8 +34,7 @@ struct mount_state {
         uint64_t *now;  /* The live counter. */
         uint64_t ahead; /* Saved upper bound, at which a restarted daemon continues. */
     } counters[MOUNT_STATE_COUNTERS];
-    uint64_t device;                /* st_dev of the mount; 0 if unknown. */
-    struct signaled_list *signaled; /* Owned; may be NULL. */
+    uint64_t device; /* st_dev of the mount; 0 if unknown. */
 };
 
 /* Initialize the record with the values for a new mount. */
@@ -59,9 +58,6 @@ bool mount_state_had_notifier(const struct fs *fs, pid_t thread_id);
 
 /* Record that a lock was lost during the FUSE requests that are in progress. */
 void mount_state_note_loss(struct fs *fs);
-
-/* Save the list of fs/sys/signaled.h. */
-void mount_state_note_signals(struct fs *fs);
 
 void mount_state_set_device(struct fs *fs, uint64_t device);
 

@@ -189,7 +189,7 @@ static void daemon_stop(struct daemon *d)
         endpoint_close(d->endpoint, NULL, NULL);
     d->endpoint = NULL;
     proxy_close(d->proxy);
-    grace_finish(&d->fs);
+    stopping_finish(&d->fs.stopping);
     if (d->client != NULL)
         client_close(d->client, d->shutdown.has_survivors ? 0 : CLOSE_GRACE_MS, on_client_closed,
                      d);
@@ -285,8 +285,25 @@ static void on_certificate_timer(uv_timer_t *timer)
         tls_log_expiry(d->tls, part);
 }
 
+/* Stop the jobs, and exit without unmounting, so that no program mistakes a local file for a lock. */
+static void exit_mounted(struct daemon *d, int status)
+{
+    d->fs.closed = true;
+    lock_lost_close(&d->fs);
+    daemon_link_stopping(d->config->inherited->link);
+    stopping_finish(&d->fs.stopping);
+    exit(status);
+}
+
+static bool has_supervisor(const struct daemon *d)
+{
+    return getppid() == d->config->inherited->supervisor;
+}
+
 static void on_jobs_ended(void *arg)
 {
+    if (!has_supervisor(arg))
+        exit_mounted(arg, DAEMON_EXIT_MOUNT);
     daemon_stop(arg);
 }
 
@@ -298,7 +315,13 @@ static void on_signal(void *arg, int number)
         reload(d);
         return;
     }
-    LOG_INFO("unmounting", "signal=%d", number);
+    if (!has_supervisor(d))
+        LOG_ERROR("the mount's supervisor has died; stopping the jobs, and ending the mount", "%s",
+                  "");
+    else if (number != SIGCONT)
+        LOG_INFO("unmounting", "signal=%d", number);
+    else
+        return;
     host_shutdown_begin(&d->shutdown, &d->fs, d->proxy, on_jobs_ended, d);
 }
 
@@ -640,10 +663,7 @@ static void on_node_failed(void *arg, const char *message)
     LOG_ERROR("the store has failed", "reason=%s", log_quote(bytes_str(message)));
     d->fs.failed = true;
     report_result(d, false, message);
-    lock_lost_close(&d->fs);
-    daemon_link_stopping(d->config->inherited->link);
-    grace_finish(&d->fs);
-    exit(d->channel.mounted ? DAEMON_EXIT_FAILED : DAEMON_EXIT_MOUNT);
+    exit_mounted(d, d->channel.mounted ? DAEMON_EXIT_FAILED : DAEMON_EXIT_MOUNT);
 }
 
 static void start_node(struct daemon *d);
@@ -806,8 +826,8 @@ static int start(struct daemon *d)
     if (r < 0)
         return r;
     choose_host(d);
-    fs_init(&d->fs, &d->loop, o, d->cluster, d->config->dir, d->host,
-            d->config->inherited->records);
+    fs_init(&d->fs, &d->loop, o, d->cluster, d->config->dir, d->host, d->config->inherited->records,
+            d->config->inherited->journal);
     return 0;
 }
 

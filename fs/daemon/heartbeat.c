@@ -1,7 +1,6 @@
 #include "fs/daemon/heartbeat.h"
 
 #include "fs/ops/lease_reinstate.h"
-#include "fs/supervisor/lost_signal.h"
 #include "fs/supervisor/supervisor.h"
 #include "fs/supervisor/watchdog.h"
 #include "raftstore/base/clock.h"
@@ -17,14 +16,14 @@ static uint64_t earlier(uint64_t a, uint64_t b)
 
 static uint64_t lease_deadline_boot_ns(const struct fs *fs)
 {
-    return client_leases_first_deadline_boot_ns(fs->client, !lost_signal_is_enabled(fs->options));
+    return client_leases_first_deadline_boot_ns(fs->client, !stop_plan_applies(fs->options, false));
 }
 
 static uint64_t next_deadline_boot_ns(const struct heartbeat *h, uint64_t now_boot_ns)
 {
     struct client_info info = client_info(h->fs->client);
-    uint64_t deadline = earlier(lease_deadline_boot_ns(h->fs), grace_next_kill_boot_ns(h->fs));
-    deadline = earlier(deadline, lease_reinstate_next_deadline_boot_ns(h->fs));
+    uint64_t deadline =
+        earlier(lease_deadline_boot_ns(h->fs), lease_reinstate_next_deadline_boot_ns(h->fs));
     if (info.session_id != 0 && !info.session_lost)
         deadline = earlier(deadline, info.session_deadline_boot_ns);
     /* A proxy client sends a keepalive after a third of its TTL, so its session has at least two
@@ -37,7 +36,9 @@ static uint64_t next_deadline_boot_ns(const struct heartbeat *h, uint64_t now_bo
 
 static void on_timer(uv_timer_t *timer)
 {
-    heartbeat_send(timer->data);
+    struct heartbeat *h = timer->data;
+    stopping_sync(&h->fs->stopping);
+    heartbeat_send(h);
 }
 
 void heartbeat_send(struct heartbeat *h)
@@ -49,13 +50,17 @@ void heartbeat_send(struct heartbeat *h)
     uint64_t timeout_ms = watchdog_timeout_ms(h->deadline_boot_ns, now_boot_ns);
     if (now_boot_ns < h->alert_until_boot_ns)
         timeout_ms = earlier(timeout_ms, ALERT_TIMEOUT_MS);
-    daemon_link_heartbeat(h->link, timeout_ms, h->deadline_boot_ns);
+    /* A due signal does not shorten the timeout, because the supervisor can send it. */
+    daemon_link_heartbeat(
+        h->link, timeout_ms,
+        earlier(stop_plan_applies(h->fs->options, true) ? h->deadline_boot_ns : STOP_NEVER,
+                stopping_deadline_boot_ns(&h->fs->stopping)));
     (void)uv_timer_start(&h->timer, on_timer, timeout_ms / WATCHDOG_CHECKS, 0); /* Never fails. */
 }
 
 void heartbeat_start(struct heartbeat *h,
                      struct daemon_link *link,
-                     const struct fs *fs,
+                     struct fs *fs,
                      const struct proxy *proxy,
                      bool follows_crash)
 {

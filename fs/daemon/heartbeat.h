@@ -1,7 +1,7 @@
 /* The daemon's heartbeats to its supervisor (fs/supervisor/watchdog.h).
  *
- * A timer of the event loop sends them, so they stop when the loop does.  Each one carries the
- * earliest deadline that depends on this daemon:
+ * A timer of the event loop sends them, so they stop when the loop does.  Each one carries the time
+ * at which a job may need a signal, and a timeout for the earliest deadline that depends on this daemon:
  *
  * - the deadline of the mount's session, which covers flock and fcntl locks;
  * - the deadline of each lease that the mount renews, and with `lost=` of every lease;
@@ -17,7 +17,7 @@
 struct heartbeat {
     uv_timer_t timer;
     struct daemon_link *link; /* NULL: not started, or closed. */
-    const struct fs *fs;
+    struct fs *fs;
     const struct proxy *proxy;    /* The proxy for local clients, or NULL. */
     uint64_t alert_until_boot_ns; /* Until then, a stall is detected quickly. */
     uint64_t deadline_boot_ns;    /* The deadline sent in the last heartbeat. */
@@ -27,7 +27,7 @@ struct heartbeat {
  * @follows_crash: the previous daemon crashed or hung, so this one may soon do the same. */
 void heartbeat_start(struct heartbeat *h,
                      struct daemon_link *link,
-                     const struct fs *fs,
+                     struct fs *fs,
                      const struct proxy *proxy,
                      bool follows_crash);
 

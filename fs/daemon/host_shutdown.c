@@ -2,7 +2,6 @@
 
 #include "fs/lease/auto_renew.h"
 #include "fs/loss/job_signal.h"
-#include "fs/sys/signaled.h"
 #include "raftstore/base/log.h"
 
 #include <poll.h>
@@ -10,71 +9,55 @@
 #include <stdlib.h>
 
 #define POLL_MS 50u
-/* The time for a job to exit after SIGTERM, and after SIGKILL.  The sum is below TimeoutStopSec= of
- * holdfast-mount@.service. */
-#define TERM_MS 20000u
-#define KILL_MS 3000u
+#define KILL_MS 3000u /* The time for a job to exit after SIGKILL. */
 
-/* The signals of one pass over all locks. */
-struct shutdown_pass {
-    struct job_signal first; /* For a job that has had no signal. */
-    struct job_signal later;
-};
-
-static struct job_signal *signal_for(struct shutdown_pass *p, bool *is_ending, const char *path)
+/* Log a lock when it is first seen.  Return: true if its job must be stopped now. */
+static bool is_new(const struct host_shutdown *s, struct job_mark *mark, const char *path)
 {
-    if (*is_ending)
-        return &p->later;
-    *is_ending = true;
-    LOG_WARN("the host is shutting down: ending the job that holds a lock", "path=%s signal=%d",
-             log_quote(bytes_str(path)), p->first.search.signal);
-    return &p->first;
+    bool was_evicted = mark->is_evicted;
+    mark->is_evicted = true;
+    if (!was_evicted && s->fs->ending == LOSS_SHUTDOWN)
+        LOG_WARN("the host is shutting down: ending the job that holds a lock", "path=%s signal=%d",
+                 log_quote(bytes_str(path)), s->plan.signal);
+    return !was_evicted;
 }
 
-static bool end_lease(struct shutdown_pass *p, struct lease *h)
+/* Stop the jobs of all locks that are new since the last call.  Return: true if a job remains. */
+static bool stop_jobs(const struct host_shutdown *s)
 {
-    bool has_job = job_signal_lease(signal_for(p, &h->is_ending, h->at->path), h);
-    h->awaits_job = h->n_successors > 0 && grace_has_member(p->first.fs, h->successors[0].pid, 0);
-    if (h->is_unheld && !h->awaits_job)
-        auto_renew_lock_changed(h); /* May free the lease. */
-    return has_job;
-}
-
-/* Return: true if a job still holds a lock. */
-static bool signal_all(struct fs *fs, uint64_t kill_boot_ns)
-{
-    bool kills = clock_boot_ns(clock_system()) >= kill_boot_ns;
-    int number = fs->options->lost_signal != 0 ? fs->options->lost_signal : SIGTERM;
-    struct shutdown_pass p;
-    struct lease *h, *next;
-    bool is_held = false, is_connected = poll(&(struct pollfd){.fd = fs->fuse_fd}, 1, 0) == 0;
-    job_signal_begin(&p.first, fs, kills ? SIGKILL : number);
-    job_signal_begin(&p.later, fs, kills ? SIGKILL : 0);
-    p.first.kill_boot_ns = p.later.kill_boot_ns = kill_boot_ns;
+    struct fs *fs = s->fs;
+    bool unmounts = fs->ending == LOSS_UNMOUNTED, is_held = false;
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         FOREACH_OWNER(l, f) {
-            /* While the kernel reports closes, a lock proves that its job exists. */
-            if (lock_owner_holds(l))
-                is_held |=
-                    job_signal_lock(signal_for(&p, &l->is_ending, l->path), l) || is_connected;
+            is_held |= lock_owner_holds(l);
+            if (!lock_owner_holds(l) || !is_new(s, &l->mark, l->path))
+                continue;
+            job_signal_lock(l, s->plan);
+            if (unmounts && !l->lost)
+                loss_log_lock(bytes_str(l->path), l->token, l->process.pid, loss_cause(fs->ending));
         }
     }
-    HASH_ITER(hh, fs->leases.by_token, h, next)
-    {
-        if (h->state == LEASE_LIVE)
-            is_held |= end_lease(&p, h);
+    for (struct lease *h = fs->leases.by_token; h != NULL; h = h->hh.next) {
+        /* A holder can renew its lease through the next mount. */
+        if (h->state != LEASE_LIVE || (unmounts && !auto_renew_is_active(h)) ||
+            !is_new(s, &h->job.mark, h->at->path))
+            continue;
+        job_signal_lease(fs, h, s->plan);
+        if (unmounts)
+            loss_log_lease(bytes_str(h->at->path), h->token,
+                           h->n_successors > 0 ? h->successors[0].pid : 0, loss_cause(fs->ending));
     }
-    job_signal_end(&p.first);
-    job_signal_end(&p.later);
-    return is_held || grace_has_any_member(fs);
+    /* While the kernel reports closes, a lock proves that its job exists. */
+    return fs->stopping.members != NULL ||
+           (is_held && poll(&(struct pollfd){.fd = fs->fuse_fd}, 1, 0) == 0);
 }
 
-static void kill_children(struct fs *fs, uint32_t pid, uint32_t uid)
+static void kill_children(uint32_t pid, uint32_t uid)
 {
     struct id_list children = {0};
     (void)process_list_children(pid, SIZE_MAX, &children);
     for (size_t i = 0; i < children.n; i++)
-        signal_queue_send(&fs->signals, process_seen_now(children.ids[i]), uid, SIGKILL);
+        (void)process_signal(process_seen_now(children.ids[i]), uid, SIGKILL);
     free(children.ids);
 }
 
@@ -83,17 +66,18 @@ static void kill_children(struct fs *fs, uint32_t pid, uint32_t uid)
 static void signal_run(void *arg, uint32_t pid, uint32_t uid)
 {
     struct host_shutdown *s = arg;
-    struct process_id run = process_seen_now(pid);
+    struct job_journal *journal = s->fs->stopping.journal;
+    struct process_id run = process_of_thread(s->fs->processes, pid);
     struct id_list children = {0};
-    if (pid != 0 && !signaled_has(process_of_thread(s->fs->processes, pid))) {
+    if (run.pid != 0 && stopping_deadline_boot_ns(&s->fs->stopping) != 0 &&
+        !journal_has_signaled(journal, run) && process_signal(run, uid, SIGTERM) == 0) {
         LOG_WARN("the host is shutting down: ending a client of the mount's socket", "pid=%u", pid);
-        signaled_add(process_of_thread(s->fs->processes, pid));
-        signal_queue_send(&s->fs->signals, run, uid, SIGTERM);
+        journal_receipt(journal, run, 0, s->plan.event_boot_ns)->until_boot_ns = STOP_NEVER;
     }
-    if (pid != 0 && clock_boot_ns(clock_system()) >= s->kill_boot_ns)
+    if (pid != 0 && clock_boot_ns(clock_system()) >= s->plan.kill_boot_ns)
         (void)process_list_children(pid, SIZE_MAX, &children);
     for (size_t i = 0; i < children.n; i++)
-        kill_children(s->fs, children.ids[i], uid);
+        kill_children(children.ids[i], uid);
     free(children.ids);
 }
 
@@ -101,10 +85,11 @@ static void on_timer(uv_timer_t *timer)
 {
     struct host_shutdown *s = timer->data;
     uint64_t begin_ms = uv_now(timer->loop);
-    s->has_survivors = !s->fs->closed && signal_all(s->fs, s->kill_boot_ns);
-    bool has_runs = !s->fs->closed && proxy_each_session(s->proxy, signal_run, s);
+    s->has_survivors = !s->fs->closed && stop_jobs(s);
+    bool has_runs = !s->fs->closed && s->fs->ending == LOSS_SHUTDOWN &&
+                    proxy_each_session(s->proxy, signal_run, s);
     if ((s->has_survivors || has_runs) &&
-        clock_boot_ns(clock_system()) < s->kill_boot_ns + KILL_MS * NS_PER_MS) {
+        clock_boot_ns(clock_system()) < s->plan.kill_boot_ns + KILL_MS * NS_PER_MS) {
         /* A job needs the mount's replies to exit, so the passes may use only half of the time. */
         uv_update_time(timer->loop);
         (void)uv_timer_start(timer, on_timer, POLL_MS + uv_now(timer->loop) - begin_ms, 0);
@@ -115,6 +100,7 @@ static void on_timer(uv_timer_t *timer)
             "cannot end every job that holds a lock: a process is blocked, hidden, or belongs to "
             "another user; leaving its locks to expire",
             "%s", "");
+    s->has_survivors |= s->state == SYSTEM_UNKNOWN;
     uv_close((uv_handle_t *)timer, NULL);
     s->done(s->arg);
 }
@@ -128,20 +114,24 @@ static void run_query(uv_work_t *work)
 static void on_query(uv_work_t *work, int status)
 {
     struct host_shutdown *s = work->data;
-    uint64_t grace_ms = s->fs->options->grace_ms;
+    struct fs *fs = s->fs;
+    struct stop_cause cause = {.reason =
+                                   s->state == SYSTEM_STOPPING ? LOSS_SHUTDOWN : LOSS_UNMOUNTED,
+                               .grace_ms = fs->options->grace_ms};
     s->has_survivors = status != 0 || s->state == SYSTEM_UNKNOWN;
     if (s->has_survivors)
         LOG_WARN("cannot tell whether the host is shutting down, because 'systemctl "
                  "is-system-running' gives no answer; leaving the locks to expire",
                  "%s", "");
-    if (s->has_survivors || s->state != SYSTEM_STOPPING) {
+    if (cause.reason == LOSS_UNMOUNTED && cause.grace_ms == 0) {
         s->done(s->arg);
         return;
     }
-    s->fs->is_host_stopping = true;
-    s->kill_boot_ns = grace_ms != 0 ? clock_boot_ns(clock_system()) + grace_ms * NS_PER_MS
-                                    : s->begin_boot_ns + TERM_MS * NS_PER_MS;
-    (void)uv_timer_init(work->loop, &s->timer); /* Neither call can fail. */
+    fs->ending = cause.reason;
+    s->plan = stop_plan(fs->options, cause,
+                        cause.grace_ms != 0 ? clock_boot_ns(clock_system()) : s->begin_boot_ns);
+    stopping_thaw(&fs->stopping, SIGKILL);
+    (void)uv_timer_init(fs->loop, &s->timer); /* Neither call can fail. */
     (void)uv_timer_start(&s->timer, on_timer, 0, 0);
 }
 
@@ -153,13 +143,16 @@ void host_shutdown_begin(struct host_shutdown *s,
 {
     if (s->fs != NULL)
         return;
-    *s = (struct host_shutdown){.fs = fs, .proxy = proxy, .done = done, .arg = arg};
+    *s = (struct host_shutdown){
+        .fs = fs, .proxy = proxy, .state = SYSTEM_RUNNING, .done = done, .arg = arg};
     s->begin_boot_ns = clock_boot_ns(clock_system());
     s->query.data = s->timer.data = s;
-    bool has_jobs =
-        fs->lock_files != NULL || fs->leases.n_live > 0 || proxy_each_session(proxy, NULL, NULL);
-    if (!has_jobs || !system_has_systemd())
+    bool has_jobs = fs->lock_files != NULL || fs->leases.n_live > 0 ||
+                    fs->stopping.members != NULL || proxy_each_session(proxy, NULL, NULL);
+    if (!has_jobs)
         done(arg);
+    else if (!system_has_systemd())
+        on_query(&s->query, 0);
     else
         (void)uv_queue_work(fs->loop, &s->query, run_query, on_query); /* Cannot fail. */
 }

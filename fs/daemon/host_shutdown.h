@@ -1,4 +1,5 @@
-/* Ends the jobs that hold locks before the mount stops, if the host is shutting down.
+/* Ends the jobs that hold locks before the mount stops, if the host is shutting down or the
+ * mount has `grace=`.
  *
  * systemd signals the processes that outlive their unit, such as cron's jobs, only after all services
  * have stopped.  The mount therefore sends SIGTERM and later SIGKILL itself.  It keeps serving requests
@@ -17,8 +18,8 @@ struct host_shutdown {
     enum system_state state; /* The result of `query`. */
     uv_timer_t timer;
     uint64_t begin_boot_ns;
-    uint64_t kill_boot_ns; /* From then on, jobs get SIGKILL. */
-    bool has_survivors;    /* A job may still be running, so the session must be left to expire. */
+    struct stop_plan plan;
+    bool has_survivors; /* A job may still be running, so the session must be left to expire. */
     void (*done)(void *arg);
     void *arg;
 };

@@ -14,7 +14,6 @@
 #include "fs/fuse/request_id.h"
 #include "fs/fuse/request_progress.h"
 #include "fs/loss/fence.h"
-#include "fs/loss/freeze.h"
 #include "fs/loss/job_signal.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/loss/lost_walk.h"
@@ -93,22 +92,20 @@ void fs_init(struct fs *fs,
              const char *cluster,
              const char *dir,
              const char *host,
-             struct records *records)
+             struct records *records,
+             struct job_journal *journal)
 {
-    *fs = (struct fs){.loop = loop, .options = options, .cluster = cluster};
+    *fs = (struct fs){.loop = loop, .options = options, .cluster = cluster, .ending = LOSS_NONE};
     saved_init(&fs->saved, records);
-    LIST_INIT(&fs->frozen);
     TAILQ_INIT(&fs->poll_queue);
     TAILQ_INIT(&fs->woken_requests);
     (void)uv_timer_init(loop, &fs->wake_timer); /* Never fails. */
     fs->wake_timer.data = fs;
     fs->wake_lease_waiters = lease_lock_wake;
-    fs->loss = (struct loss_hooks){control_lock_lost, control_lease_lost, poll_wake, fence_change};
+    fs->loss = (struct loss_hooks){control_lock_lost, control_lease_lost, poll_wake, fence_change,
+                                   ops_release_after_jobs};
     fs->fences = fence_state_new(fs);
-    fs->grace.on_kill = job_signal_kill_overdue;
-    fs->grace.on_exit = ops_release_after_jobs;
-    fs->grace.on_session_end = lock_lost_grace_ended;
-    signal_queue_init(&fs->signals, loop);
+    job_signal_init(fs, journal);
     fs->processes = process_table_new();
     fs->owner_index = owner_index_new(fs->processes);
     fs->user_names = user_names_new();
@@ -122,6 +119,7 @@ void fs_init(struct fs *fs,
     fs->inotify_thread = inotify_thread_new(loop, dir, inotify_on_done, fs);
     mount_state_begin(fs);
     leases_init(&fs->leases, loop, &fs->saved, fs->processes, on_holder_gone, fs);
+    fs->leases.stopping = &fs->stopping;
     fs->leases.on_lost = on_lease_lost;
     fs->leases.on_ended = on_lease_ended;
     fs->leases.on_not_released = on_lease_not_released;
@@ -158,8 +156,7 @@ void fs_deinit(struct fs *fs)
     request_ids_free(fs);
     handle_free_all(fs);
     user_rate_free(fs->rate);
-    freeze_clear(fs);
-    grace_free(fs);
+    stopping_deinit(&fs->stopping);
     dir_handle_free_all(fs);
     pending_commands_end(fs);
     request_progress_free(fs);
@@ -194,26 +191,17 @@ static void on_own_event(struct fs *fs, const Hf__Event *event)
     }
     /* A pending FUSE request may have caused this event, and its response applies the change. Until
      * then the lease must remain unchanged, because a restarted daemon would replay the request. */
-    if (event->type == LOCK_EFFECT_ENDED && event->code == LOCK_RELEASED && h->for_request) {
-        h->is_gone = true;
-        return;
-    }
     if (event->type == LOCK_EFFECT_RENAMED && h->moves_to != NULL &&
         bytes_equal(pack_bytes(event->path2), bytes_str(h->moves_to)))
         return;
-    if (event->type == LOCK_EFFECT_ENDED) {
-        /* The lease that mkdir takes on a directory is released when an entry is created in that
-         * directory.  That is not a loss. */
-        bool entered = h->is_provisional_dir && event->code == LOCK_RELEASED;
-        h->left = h->left || event->left;
+    if (event->type == LOCK_EFFECT_ENDED && event->left && !h->for_request) {
+        h->left = true;
         lease_changed(h);
-        struct loss_cause cause = {loss_reason_of_code(event->code), pack_bytes(event->broken_by)};
-        if (entered || event->left)
-            leases_ended(h);
-        else if (h->left && h->for_request) /* The caller that replaces the lease relies on it. */
-            leases_lost(h, cause);
-        else /* A release by another client also counts as a loss. */
-            leases_gone(h, cause);
+        lease_end(h, loss_cause(LOSS_NONE));
+    } else if (event->type == LOCK_EFFECT_ENDED) {
+        revalidate_gone_lease(
+            fs, h,
+            (struct loss_cause){loss_reason_of_code(event->code), pack_bytes(event->broken_by)});
     } else if (event->type == LOCK_EFFECT_RENEWED) {
         leases_observed(h, client_lease_start_ns(event->deadline_ns, event->ttl_ms),
                         event->session_id, event->ttl_ms, event->deadline_ns);
@@ -266,5 +254,4 @@ void fs_close(struct fs *fs)
     lease_reinstate_close(fs);
     flock_close(fs);
     leases_close(&fs->leases);
-    signal_queue_close(&fs->signals);
 }

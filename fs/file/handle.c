@@ -75,7 +75,7 @@ void handle_unref(struct fs *fs, struct handle *h)
     buf_deinit(&h->report);
     open_line_deinit(&h->line);
     buf_deinit(&h->credentials);
-    free(h->heirs.pids.ids);
+    free(h->heirs.ids);
     free(h);
 }
 
@@ -93,7 +93,7 @@ void handle_end_conversion(struct handle *h, bool is_lost)
     if (is_lost && referent_is(h, REFERENT_CONVERTING)) {
         h->lost = true;
         if (h->lease != NULL)
-            leases_give_up(h->lease);
+            lease_report(h->lease, loss_cause(LOSS_UNCONFIRMED));
     }
     referent_apply(h, ON_REFUSE);
 }

@@ -96,7 +96,8 @@ static struct lock_owner *lock_owner_find_fcntl(const struct handle *h, uint64_t
     LIST_FOREACH(l, &f->fcntl, in_fcntl) {
         bool is_lost = (l->lost && l->notice != NOTICE_NONE) ||
                        (lock_owner_locks_lease(l) && lease_is_over(l->adopted));
-        if (l->kernel_owner == kernel_owner && (lock_owner_has_used(l, h) || !(h->lost || is_lost)))
+        if (l->kernel_owner == kernel_owner && !l->is_closed &&
+            (lock_owner_has_used(l, h) || !(h->lost || is_lost)))
             return l;
     }
     return NULL;
@@ -107,7 +108,8 @@ lock_owner_find(const struct handle *h, enum lock_owner_kind kind, uint64_t kern
 {
     struct lock_owner *l;
     LIST_FOREACH(l, &h->lock_owners, in_handle) {
-        if (l->kind == kind && (kind == LOCK_OWNER_FLOCK || l->kernel_owner == kernel_owner))
+        if (l->kind == kind && !l->is_closed &&
+            (kind == LOCK_OWNER_FLOCK || l->kernel_owner == kernel_owner))
             return l;
     }
     return kind == LOCK_OWNER_FCNTL ? lock_owner_find_fcntl(h, kernel_owner) : NULL;

@@ -88,7 +88,9 @@ struct lock_owner {
     struct process_id *successors;
     /* The process that acted for the lock before the signal for a lost session.  Not saved. */
     struct process_id signaled;
-    bool is_ending;     /* The job was asked to exit, though the lock seems valid.  Not saved. */
+    struct job_mark mark;
+    /* Only a stopping job keeps the locks.  No request finds the owner, because the kernel reuses IDs. */
+    bool is_closed;
     unsigned n_unlinks; /* Removals in flight that also release the locks. */
     bool visited;       /* `requests` is being iterated. */
     /* Number of requests that the kernel no longer waits for (EINTR, ETIMEDOUT) but that are still
@@ -213,6 +215,12 @@ void lock_owner_uncover(struct lock_owner *l);
 static inline bool lock_owner_locks_lease(const struct lock_owner *l)
 {
     return l->adopted != NULL && l->adopted->use == LEASE_PINNED;
+}
+
+/* Return true if no close may release the owner's locks yet, because their job is being stopped. */
+static inline bool lock_owner_awaits_job(const struct lock_owner *l)
+{
+    return l->ranges.n > 0 && stopping_keeps(&l->file->fs->stopping, &l->mark);
 }
 
 /* Drop the owner's locks on a pinned lease, if it has any. */

@@ -112,6 +112,8 @@ static void pack(const struct saved *s, struct buf *out)
     m.lost = l->lost;
     m.notice_dismissed = l->notice == NOTICE_DISMISSED;
     m.notice_reported = l->notice != NOTICE_NONE;
+    m.job = l->mark.job;
+    m.is_closed = l->is_closed;
     m.agent = l->agent;
     m.uid = l->uid;
     m.process = &process;

@@ -58,7 +58,7 @@ static struct lock_owner *owner_for(struct handle *h, const struct lock_want *wa
     if (l != NULL && l->handle->inode != h->inode && l->file->file_id == 0 && l->ranges.n == 0 &&
         !l->lost && l->covers == NULL && TAILQ_EMPTY(&l->requests) &&
         h->fs->pending_commands == NULL) {
-        flock_flush(h, owner);
+        flock_flush(h, owner, 0);
         return NULL;
     }
     if (l == NULL || want->mode == RANGE_NONE || !waits_by_former_name(l))

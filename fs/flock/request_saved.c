@@ -44,7 +44,7 @@ static void reattach_command(struct lock_request *r)
     command.agent = lock_request_agent(r);
     if (pending_commands_find_lock(lock_request_fs(r), &command) == NULL) {
         if (r->lease != NULL) {
-            leases_lost(r->lease, loss_cause(LOSS_UNCONFIRMED));
+            lease_end(r->lease, loss_cause(LOSS_UNCONFIRMED));
             lease_unref(r->lease);
         }
         r->lease = NULL;

@@ -77,13 +77,13 @@ static bool attach_id(struct lease *h, struct process_id id)
 /* Stop renewing a lease that no running process holds, and have the mount release it. */
 static void release_unheld(struct lease *h)
 {
-    h->holder_killed = h->succession != NULL && h->succession->end == PROCESS_KILLED;
+    if (h->succession != NULL || !h->is_unheld)
+        h->holder_killed = h->succession != NULL && h->succession->end == PROCESS_KILLED;
     auto_renew_stop(h);
-    h->is_unheld = lease_is_locked(h) || h->awaits_job;
-    if (h->is_unheld)
-        return;
-    client_lease_keep(h->deadline, false);
-    h->table->on_holder_gone(h->table->arg, h);
+    h->is_unheld = lease_is_locked(h) || stopping_keeps(h->table->stopping, &h->job.mark);
+    client_lease_keep(h->deadline, h->is_unheld);
+    if (!h->is_unheld)
+        h->table->on_holder_gone(h->table->arg, h);
 }
 
 /* Pass the lease to the nearest eligible ancestor, or release it, after its holder has exited and
@@ -111,6 +111,7 @@ void auto_renew_holder_exited(struct process_watch *w)
     struct lease *h;
     while ((h = TAILQ_FIRST(&w->leases)) != NULL) {
         detach(h);
+        stopping_mark(h->table->stopping, &h->job.mark, w->id.pid);
         if (h->succession != NULL)
             h->succession->end = end;
         if (h->succession == NULL)
@@ -189,7 +190,7 @@ void auto_renew_start(struct lease *h)
 
 bool auto_renew_is_active(const struct lease *h)
 {
-    return h->holder != NULL || h->succession != NULL || lease_is_locked(h);
+    return h->holder != NULL || h->succession != NULL || h->is_unheld || lease_is_locked(h);
 }
 
 void auto_renew_lock_changed(struct lease *h)
@@ -283,6 +284,8 @@ void auto_renew_restore(struct lease *h, const Saved__Lease *record)
 {
     struct process_id id = saved_process_id(record->keeper);
     h->holder_exited = id.pid != 0 && !attach_id(h, id);
+    if (h->holder_exited)
+        stopping_mark(h->table->stopping, &h->job.mark, id.pid);
     if (record->has_succession)
         h->succession = succession_restore(h, record);
     if (h->holder_exited && h->succession != NULL)

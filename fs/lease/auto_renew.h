@@ -54,7 +54,8 @@ void auto_renew_start(struct lease *h);
 
 bool auto_renew_is_active(const struct lease *h);
 
-/* Call when lease_is_locked() has changed.  A locked lease is renewed, even without a holder. */
+/* Call when lease_is_locked() has changed, or the job that kept the lease has ended.  A locked lease is
+ * renewed, even without a holder. */
 void auto_renew_lock_changed(struct lease *h);
 
 /* Stop watching the process that a lease is renewed for, and the ancestors that could inherit

@@ -22,7 +22,7 @@ static void pack(const struct saved *s, struct buf *out)
 {
     const struct lease *h = (const struct lease *)s;
     Saved__Lease m = SAVED__LEASE__INIT;
-    struct saved_successors successors;
+    struct saved_successors successors, renewers;
     struct auto_renew_record holder;
     Saved__Origin origin = saved_origin(h->origin);
     m.origin = &origin;
@@ -49,6 +49,15 @@ static void pack(const struct saved *s, struct buf *out)
     m.successor_pids = successors.pids;
     m.successor_starts = successors.starts;
     m.n_successor_pids = m.n_successor_starts = h->n_successors;
+    saved_successors_fill(&renewers, h->job.renewers, h->job.n_renewers);
+    m.renewer_pids = renewers.pids;
+    m.renewer_starts = renewers.starts;
+    m.n_renewer_pids = m.n_renewer_starts = h->job.n_renewers;
+    m.renewer_uid = h->job.renewer_uid;
+    m.holders = h->job.n_holders;
+    m.helper_boot_ns = h->job.timer.arg != NULL ? h->job.timer.due_ns : 0;
+    m.job = h->job.mark.job;
+    m.may_be_directory = h->may_be_directory;
     pack_deadline(h, &m);
     auto_renew_fill(h, &holder, &m);
     pack_add(out, &m.base);

@@ -10,6 +10,13 @@
 
 #define SEARCH_MAX 16u /* Limits a search of ended leases: each may cost a read of /proc. */
 
+static void on_process_exit(struct process_watch *w)
+{
+    while (!LIST_EMPTY(&w->helped))
+        lease_job_update(LIST_FIRST(&w->helped));
+    auto_renew_holder_exited(w);
+}
+
 void leases_init(struct lease_table *t,
                  uv_loop_t *loop,
                  struct saved_state *saved,
@@ -25,7 +32,7 @@ void leases_init(struct lease_table *t,
     };
     TAILQ_INIT(&t->ended[0]);
     TAILQ_INIT(&t->ended[1]);
-    process_watches_init(&t->watches, loop, processes, auto_renew_holder_exited);
+    process_watches_init(&t->watches, loop, processes, on_process_exit);
 }
 
 void lease_changed(struct lease *h)
@@ -74,6 +81,7 @@ static void lease_free(struct lease *h)
     buf_deinit(&h->draft);
     free(h->moves_to);
     free(h->successors);
+    free(h->job.renewers);
     free(h);
 }
 
@@ -83,7 +91,7 @@ void leases_close(struct lease_table *t)
     t->closed = true;
     HASH_ITER(hh, t->by_token, h, next)
     {
-        leases_ended(h);
+        lease_end(h, loss_cause(LOSS_NONE));
     }
 }
 
@@ -99,7 +107,8 @@ void leases_deinit(struct lease_table *t)
 /* Return true if the holder of an ended lease may still try to renew it. */
 static bool is_worth_remembering(const struct lease *h)
 {
-    return h->lost || h->use != LEASE_UNPINNED || (h->left && h->table->has_commands);
+    return h->lost || h->may_be_directory || h->use != LEASE_UNPINNED ||
+           (h->left && h->table->has_commands);
 }
 
 /* Keep the list of a busy path short, because each acquire walks it. */
@@ -132,15 +141,16 @@ static void lease_retire(struct lease *h)
         lease_free(TAILQ_FIRST(&t->ended[h->lost]));
 }
 
+/* A holder that is replacing its lease with a lock or a file still relies on the lease. */
+static struct loss_cause unless_requested(const struct lease *h, struct loss_cause cause)
+{
+    return h->state == LEASE_RELEASING && !h->left ? loss_cause(LOSS_NONE) : cause;
+}
+
 static void on_lost(void *arg, struct client_lease *lease, uint32_t reason)
 {
-    struct lease *h = arg;
     (void)lease;
-    /* A caller that is replacing its lease with a lock still relies on the lease. */
-    if (h->state == LEASE_LIVE || (h->left && h->for_request))
-        leases_lost(h, loss_cause(loss_reason_of_code(reason)));
-    else
-        leases_ended(h);
+    lease_end(arg, unless_requested(arg, loss_cause(loss_reason_of_code(reason))));
 }
 
 static void on_change(void *arg)
@@ -182,9 +192,6 @@ struct lease *leases_add(struct lease_table *t,
     h->origin = lineage->origin.ticks != 0
                     ? lineage->origin
                     : job_origin_now(lineage->n > 0 ? lineage->ids[0].pid : 0);
-    while (h->origin.n_in_session < lineage->n_successors &&
-           process_job_of(lineage->ids[h->origin.n_in_session]).session == h->origin.session)
-        h->origin.n_in_session++;
     h->n_successors = lineage->n_successors;
     if (h->n_successors > 0)
         h->successors = xmemdup(lineage->ids, h->n_successors * sizeof h->successors[0]);
@@ -193,6 +200,7 @@ struct lease *leases_add(struct lease_table *t,
         return h;
     }
     t->n_live++;
+    lease_job_begin(h);
     if (t->keep_all)
         auto_renew_start(h);
     h->deadline = client_lease_new(t->client, bytes_str(path), token, ttl_ms, deadline_boot_ns,
@@ -226,7 +234,7 @@ static struct lease *earlier(const struct lease *newest)
 {
     struct lease *h;
     TAILQ_FOREACH(h, &newest->at->leases, in_path) {
-        if (h->state != LEASE_ENDED && h->token < newest->token)
+        if (h->state != LEASE_ENDED && !h->is_gone && h->token < newest->token)
             return h;
     }
     return NULL;
@@ -425,16 +433,16 @@ void leases_moving(struct lease *h, const char *to)
 
 void leases_not_released(struct lease *h)
 {
-    h->left = h->for_request = false;
+    h->left = h->for_request = h->is_taken = false;
     lease_changed(h);
     if (h->state != LEASE_RELEASING)
         return;
     assert(!h->remembered);
     h->state = LEASE_LIVE; /* The deadline timer still ends the lease on expiry. */
-    h->is_given_up = h->is_given_up && h->is_gone; /* A later loss needs its own report. */
+    h->is_reported = h->is_reported && h->is_gone; /* A later loss needs its own report. */
     h->table->n_live++;
     if (h->is_gone)
-        leases_lost(h, loss_cause(LOSS_UNKNOWN));
+        lease_end(h, loss_cause(LOSS_UNKNOWN));
     else if (h->table->on_not_released != NULL)
         h->table->on_not_released(h->table->arg, h);
 }
@@ -471,8 +479,7 @@ void leases_shortened(struct lease *h, enum client_lease_outcome outcome)
         client_lease_shortened(h->deadline, outcome);
 }
 
-/* End a lease.  `cause` is NULL unless the lease is lost. */
-static void end_lease(struct lease *h, const struct loss_cause *cause)
+void lease_end(struct lease *h, struct loss_cause why)
 {
     if (h->state == LEASE_ENDED)
         return;
@@ -481,10 +488,11 @@ static void end_lease(struct lease *h, const struct loss_cause *cause)
     h->table->n_live -= h->state == LEASE_LIVE;
     h->state = LEASE_ENDED;
     h->for_request = false;
-    h->lost = cause != NULL;
+    if (why.reason != LOSS_NONE || h->is_taken)
+        lease_report(h, h->is_taken ? loss_cause(LOSS_RELEASED) : why);
+    h->lost = why.reason != LOSS_NONE;
+    lease_job_end(h);
     lease_changed(h);
-    if (cause != NULL && !h->is_given_up && h->table->on_lost != NULL)
-        h->table->on_lost(h->table->arg, h, *cause);
     if (h->table->on_ended != NULL)
         h->table->on_ended(h->table->arg, h);
     auto_renew_stop(h);
@@ -494,27 +502,23 @@ static void end_lease(struct lease *h, const struct loss_cause *cause)
         lease_retire(h);
 }
 
-void leases_ended(struct lease *h)
+void lease_report(struct lease *h, struct loss_cause cause)
 {
-    end_lease(h, NULL);
-}
-
-void leases_lost(struct lease *h, struct loss_cause cause)
-{
-    end_lease(h, &cause);
-}
-
-void leases_give_up(struct lease *h)
-{
-    bool is_reported = h->is_given_up || (h->lost && h->grace_ms == 0);
-    h->is_given_up = true;
-    if (!is_reported && !h->table->closed && h->table->on_lost != NULL)
-        h->table->on_lost(h->table->arg, h, loss_cause(LOSS_UNCONFIRMED));
+    bool ends_grace = cause.reason == LOSS_UNCONFIRMED && h->grace_ms != 0;
+    assert(cause.reason != LOSS_NONE);
+    if ((!(h->is_reported || h->lost) || ends_grace) && !h->table->closed &&
+        h->table->on_lost != NULL)
+        h->table->on_lost(h->table->arg, h, cause);
+    h->is_reported = true;
 }
 
 void leases_gone(struct lease *h, struct loss_cause cause)
 {
-    end_lease(h, h->state == LEASE_LIVE ? &cause : NULL);
+    /* The lease must remain unchanged meanwhile, because a restarted daemon replays the call. */
+    if (h->for_request && (cause.reason == LOSS_RELEASED || cause.reason == LOSS_UNKNOWN))
+        h->is_gone = true;
+    else
+        lease_end(h, unless_requested(h, cause));
 }
 
 struct process_id leases_successor(struct lease_table *t, const struct lease *h)

@@ -11,7 +11,7 @@
 #ifndef HOLDFAST_FS_LEASE_LEASE_TABLE_H
 #define HOLDFAST_FS_LEASE_LEASE_TABLE_H
 
-#include "fs/lease/loss_log.h"
+#include "fs/lease/lease_job.h"
 #include "fs/saved/saved.h"
 #include "fs/sys/process.h"
 #include "fs/sys/process_watch.h"
@@ -58,7 +58,8 @@ struct lease {
     enum lease_use use;
     LIST_HEAD(, lock_owner) lockers; /* The flock and fcntl owners that a pinned lease backs. */
     TAILQ_HEAD(, lock_request) lock_waiters; /* Requests that wait for one of `lockers`. */
-    bool is_unheld; /* The holder has exited, so the lease is released when `lockers` is empty. */
+    bool
+        is_unheld; /* The holder has exited, so the lease is released after `lockers` and its job. */
     uint64_t lock_token; /* For a reinstated lease: the token of the lock that it has replaced. */
     /* In state LEASE_RELEASING: a FUSE request caused the release and is waiting for it. */
     bool for_request;
@@ -67,7 +68,11 @@ struct lease {
     bool is_gone;
     /* In state LEASE_ENDED: the lease expired, or another client broke or released it. */
     bool lost;
-    bool is_given_up; /* leases_give_up() has reported the loss.  Not saved. */
+    bool is_reported; /* lease_report() has been called.  Not saved. */
+    /* In state LEASE_RELEASING: a process other than the holder has requested that.  Not saved. */
+    bool is_taken;
+    /* In state LEASE_ENDED: a query must show whether the lease became an ordinary directory. */
+    bool may_be_directory;
     bool
         is_provisional_dir; /* A mkdir lease that ends when an entry is created in the directory. */
     /* The lease ended on purpose and its file remains: an flock or fcntl lock replaced it, or it
@@ -107,11 +112,9 @@ struct lease {
     bool holder_exited;     /* The holder exited while no daemon was running. */
     bool is_open;           /* The descriptor that acquired the lease is open. */
     uint64_t handle_number; /* That descriptor's handle, or 0. */
-    bool is_ending; /* The host is shutting down, and the job was asked to exit.  Not saved. */
     /* References from open files and requests. At 0, an ended lease may be freed. */
     unsigned n_refs;
-    bool
-        awaits_job; /* The lease stays, even without a holder, until that job has exited.  Not saved. */
+    struct lease_job job;
     struct job_origin origin;
     unsigned n_successors;         /* Length of `successors`. */
     struct process_id *successors; /* Owned: the acquiring process, then its ancestors. */
@@ -139,6 +142,7 @@ struct lease_table {
         has_commands; /* Programs can write `renew`, so a lease that became a file is remembered. */
     struct process_watches watches; /* Holders of auto-renewed leases, and their ancestors. */
     struct client *client;
+    struct stopping *stopping;
     struct saved_state *saved;
     bool closed;   /* leases_close() was called. */
     bool keep_all; /* Option `keep`: auto-renew every new lease. */
@@ -280,18 +284,17 @@ bool leases_moved(struct lease *h, const char *path, uint64_t index, bool event)
 bool leases_shorten(struct lease *h, uint64_t ttl_ms);
 void leases_shortened(struct lease *h, enum client_lease_outcome outcome);
 
-/* End a released lease.  It is freed with its last reference, or immediately if it has none. */
-void leases_ended(struct lease *h);
+/* The only way to end a lease.  Unless the reason is LOSS_NONE, the end is reported as a loss, and the
+ * table remembers the lease for a while.  Otherwise it is freed with its last reference. */
+void lease_end(struct lease *h, struct loss_cause why);
 
-/* End a lease and report it as lost.  The table remembers it for a while. */
-void leases_lost(struct lease *h, struct loss_cause cause);
-
-/* Report the loss of a lease that a failed call may have ended, but leave its state to the result.
- * A lost lease is reported again only to end its grace period, which a release would not observe. */
-void leases_give_up(struct lease *h);
-
-/* End a lease that the cluster no longer has.  It is lost unless its holder is releasing it. */
+/* End a lease that the cluster no longer has.  That is a loss unless its holder is releasing it.  If a
+ * call in progress may have ended the lease, its result decides. */
 void leases_gone(struct lease *h, struct loss_cause cause);
+
+/* Log a loss and stop the job, but leave the lease's state to the result of a command.  A lost lease is
+ * reported again only to end its grace period, which a release would not observe. */
+void lease_report(struct lease *h, struct loss_cause cause);
 
 /* Return the process that acquired the lease if it still runs, else its nearest running ancestor
  * that may inherit the lease, else {0, 0}. */

@@ -1,171 +1,204 @@
 #include "fs/loss/job_signal.h"
 
-#include "fs/loss/freeze.h"
+#include "raftstore/client/deadline.h"
 
 #include <signal.h>
-#include <stdlib.h>
 
-static bool freezes(const struct job_signal *s)
+#define PAUSE_NS NS_PER_MS /* Between two turns, for renewals and requests. */
+
+bool job_signal_applies(const struct fs *fs, const struct lease *lease)
 {
-    return s->search.signal == SIGSTOP && s->fs->options->lost_freeze;
+    return fs->ending == LOSS_SHUTDOWN ||
+           stop_plan_applies(fs->options, lease == NULL || auto_renew_is_active(lease) ||
+                                              lease->may_be_directory);
 }
 
-static void send_once(const struct job_signal *s, struct process_id member, uint32_t uid)
+struct stop_plan job_signal_plan(const struct fs *fs,
+                                 const struct lease *lease,
+                                 enum loss_reason reason,
+                                 bool may_resume)
 {
-    uint64_t deadline_boot_ns =
-        s->search.signal == s->fs->options->lost_signal ? s->deadline_boot_ns : 0;
-    signal_queue_send_once(&s->fs->signals, member, uid, s->search.signal, deadline_boot_ns);
-}
-
-static void visit(void *arg, struct process_id member, uint32_t uid)
-{
-    const struct job_signal *s = arg;
-    if (freezes(s))
-        freeze_process(s->fs, member, uid);
-    else if (s->search.signal != 0)
-        send_once(s, member, uid);
-}
-
-static void track(void *arg, struct process_id member, const struct lock_job *job)
-{
-    const struct job_signal *s = arg;
-    if (s->kill_boot_ns != 0)
-        grace_begin(s->fs, (struct grace_member){member, job->uid,
-                                                 member.pid != 0 ? lock_job_name(job) : 0, s->cause,
-                                                 s->since, s->kill_boot_ns});
-}
-
-void job_signal_begin(struct job_signal *s, struct fs *fs, int number)
-{
-    *s =
-        (struct job_signal){.fs = fs,
-                            .since = job_origin_now(0),
-                            .search = {.signal = number, .visit = visit, .track = track, .arg = s}};
-}
-
-bool job_signal_is_enabled(const struct fs *fs)
-{
-    return fs->options->lost_signal != 0 || fs->options->lost_freeze || fs->is_host_stopping;
-}
-
-void job_signal_begin_loss(struct job_signal *s,
-                           struct fs *fs,
-                           enum grace_cause cause,
-                           uint64_t grace_end_boot_ns)
-{
-    const struct options *o = fs->options;
-    int number = o->lost_signal;
-    if (fs->is_host_stopping && o->grace_ms == 0) /* The job has been asked to exit already. */
-        number = SIGKILL;
-    else if (o->lost_freeze) /* Only the locks of a session can become valid again. */
-        number = cause == GRACE_SESSION ? SIGSTOP : SIGKILL;
-    job_signal_begin(s, fs, number);
-    s->cause = cause;
-    s->kill_boot_ns = o->grace_ms != 0 ? grace_end_boot_ns : 0;
-    s->search.is_urgent = s->kill_boot_ns == 0;
-}
-
-void job_signal_set_reason(struct job_signal *s, enum loss_reason reason)
-{
-    if (reason == LOSS_UNCONFIRMED && s->fs->options->grace_ms != 0)
-        s->search.signal = SIGKILL;
+    struct client_info info = client_info(fs->client);
+    struct stop_cause cause = {reason, info.session_deadline_boot_ns, info.session_grace_ms,
+                               may_resume, fs->ending == LOSS_SHUTDOWN};
+    if (lease != NULL) {
+        struct client_lease_state state = lease->deadline != NULL
+                                              ? client_lease_state(lease->deadline)
+                                              : (struct client_lease_state){0};
+        bool is_capped = state.cap_boot_ns != 0 && state.cap_boot_ns < state.until_boot_ns;
+        cause.deadline_boot_ns = is_capped ? state.cap_boot_ns : state.until_boot_ns;
+        cause.grace_ms = lease->grace_ms;
+    }
+    return stop_plan(fs->options, cause, clock_boot_ns(clock_system()));
 }
 
 /* @h: the locked descriptor; may be NULL. */
-static bool signal_job(struct job_signal *s, struct lock_job *job, struct handle *h)
+static struct lock_job with_descriptor(struct lock_job job, const struct handle *h)
 {
-    if (h != NULL && !h->closed && !h->awaits_job) {
-        job->heirs = &h->heirs;
-        job->file = (struct file_identity){
-            s->fs->mount_state.device,
-            {inode_st_ino(h->inode), h->opened_ino, inode_public_number(h->inode->number)}};
-        job->has_other_opens = h->inode->n_open > 1 || h->lease != NULL;
-        if (s->kill_boot_ns != 0 && h->kill_boot_ns == 0 && !freezes(s)) {
-            h->kill_boot_ns = s->kill_boot_ns;
-            h->kill_uid = job->uid;
-        }
-        handle_changed(h);
-    }
-    bool found = job_search_add(&s->search, job);
-    if (!found) /* The lock still stays until the period ends. */
-        track(s, (struct process_id){0, 0}, job);
-    return found;
+    if (h == NULL || h->closed || h->awaits_job)
+        return job;
+    job.handle = h->number;
+    job.heirs = &h->heirs;
+    job.file = (struct file_identity){
+        h->fs->mount_state.device,
+        {inode_st_ino(h->inode), h->opened_ino, inode_public_number(h->inode->number)}};
+    job.has_other_opens = h->inode->n_open > 1 || h->lease != NULL;
+    return job;
 }
 
-bool job_signal_lock(struct job_signal *s, const struct lock_owner *l)
+static struct lock_job job_of_lock(const struct lock_owner *l)
 {
-    struct lock_job job = {.token = l->token,
-                           .origin = l->origin,
-                           .uid = l->uid,
-                           .successors = l->successors,
-                           .n_successors = l->n_successors};
-    return signal_job(s, &job, l->handle);
+    return with_descriptor((struct lock_job){.token = l->token,
+                                             .origin = l->origin,
+                                             .uid = l->uid,
+                                             .successors = l->successors,
+                                             .n_successors = l->n_successors},
+                           l->is_closed ? NULL : l->handle);
 }
 
-bool job_signal_lease(struct job_signal *s, const struct lease *h)
+static struct lock_job job_of_lease(const struct fs *fs, struct lease *h)
 {
-    struct lock_job job = {.token = h->token,
-                           .origin = h->origin,
-                           .uid = h->uid,
-                           .successors = h->successors,
-                           .n_successors = h->n_successors,
-                           .is_lease = true};
-    const struct lock_owner *l;
-    bool found = false;
+    struct lock_job job = lease_job_describe(h);
+    if (h->is_unheld) /* No ancestor has inherited the lease. */
+        job.n_holders = 1;
+    return with_descriptor(job, handle_find(fs, h->handle_number));
+}
+
+/* Keep an expired lock for its whole grace period, because its job may have unknown members. */
+static void await_unknown(struct fs *fs, const struct lock_owner *l)
+{
+    uint64_t grace_ms = client_info(fs->client).session_grace_ms;
+    if (l->mark.job != 0 && !fs->options->lost_freeze)
+        stopping_await_unknown(&fs->stopping, l->mark.job,
+                               deadline_after_grace(l->mark.event_boot_ns, grace_ms));
+}
+
+void job_signal_lock(struct lock_owner *l, struct stop_plan plan)
+{
+    struct fs *fs = l->file->fs;
+    struct lock_job job = job_of_lock(l);
+    stopping_add(&fs->stopping, &job, &l->mark, plan);
+    lock_owner_changed(l);
+    if (fs->stopping.journal->is_incomplete)
+        await_unknown(fs, l);
+}
+
+void job_signal_lease(struct fs *fs, struct lease *h, struct stop_plan plan)
+{
+    struct lock_job job = job_of_lease(fs, h);
+    struct lock_owner *l;
+    stopping_add(&fs->stopping, &job, &h->job.mark, plan);
+    lease_changed(h);
     LIST_FOREACH(l, &h->lockers, in_lease) {
-        found |= job_signal_lock(s, l);
+        job_signal_lock(l, plan);
     }
-    if (h->holder != NULL)
-        job.keeper = h->holder->id;
-    return (!h->is_unheld && signal_job(s, &job, handle_find(s->fs, h->handle_number))) || found;
 }
 
-void job_signal_end(struct job_signal *s)
+static void offer_locks(void *arg)
 {
-    if (s->search.signal != 0 && s->search.n_jobs > 0)
-        mount_state_note_signals(s->fs);
-    job_search_end(&s->search);
-}
-
-void job_signal_kill_overdue(struct fs *fs, struct job_origin since)
-{
-    uint64_t now_boot_ns = clock_boot_ns(clock_system());
-    struct job_signal s;
-    struct handle *h;
-    job_signal_begin(&s, fs, SIGKILL);
-    LIST_FOREACH(h, &fs->handles, link) {
-        if (h->kill_boot_ns != 0 && h->kill_boot_ns <= now_boot_ns) {
-            h->kill_boot_ns = 0;
-            handle_changed(h);
-            (void)signal_job(&s, &(struct lock_job){.origin = since, .uid = h->kill_uid}, h);
+    struct fs *fs = arg;
+    struct lock_job job;
+    for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
+        FOREACH_OWNER(l, f) {
+            job = job_of_lock(l);
+            if (l->ranges.n > 0)
+                stopping_offer(&fs->stopping, &job, &l->mark);
         }
     }
-    job_signal_end(&s);
-}
-
-bool job_signal_keeps_locks(const struct handle *h)
-{
-    const struct lock_owner *l;
-    LIST_FOREACH(l, &h->lock_owners, in_handle) {
-        uint32_t job = l->n_successors > 0 ? l->successors[0].pid : 0;
-        bool is_signaled = l->adopted != NULL ? l->adopted->is_ending : l->lost || l->is_ending;
-        if (is_signaled && l->ranges.n > 0 && grace_has_member(h->fs, job, job))
-            return true;
+    for (struct lease *h = fs->leases.by_token; h != NULL; h = h->hh.next) {
+        if (h->state == LEASE_LIVE && job_signal_applies(fs, h)) {
+            job = job_of_lease(fs, h);
+            stopping_offer(&fs->stopping, &job, &h->job.mark);
+        }
     }
-    return false;
 }
 
-void job_signal_on_flush(struct handle *h, uint32_t tid)
+/* A resumed session must not give a lock back to a job that has had the signal. */
+static void on_searched(void *arg, const struct lock_job *job, bool is_reached)
 {
+    struct fs *fs = arg;
+    const struct handle *h = fs->options->lost_freeze ? NULL : handle_find(fs, job->handle);
+    for (struct lock_owner *l = h != NULL ? LIST_FIRST(&h->lock_owners) : NULL; l != NULL;
+         l = LIST_NEXT(l, in_handle)) {
+        if (l->token != job->token || !lock_owner_holds(l) ||
+            (!l->lost && client_session_live(fs->client)))
+            continue;
+        if (is_reached)
+            lock_owner_notify(l, NOTICE_REPORTED);
+        else
+            await_unknown(fs, l);
+    }
+}
+
+static void wake(void *arg)
+{
+    struct fs *fs = arg;
+    uint64_t boot_ns = clock_boot_ns(clock_system()) + PAUSE_NS;
+    if (!fs->closed && (!fs->stop_timer.armed || fs->stop_timer.due_ns > boot_ns))
+        boot_timer_set(client_timers(fs->client), &fs->stop_timer, boot_ns);
+}
+
+static void on_timer(struct boot_timer *timer)
+{
+    struct fs *fs = timer->arg;
+    if (fs->closed)
+        return;
+    /* The supervisor can freeze a job just as the daemon renews its session. */
+    if (fs->options->lost_freeze && client_session_live(fs->client))
+        stopping_thaw(&fs->stopping, SIGCONT);
+    uint64_t next_boot_ns = stopping_step(&fs->stopping);
+    fs->has_signaled = next_boot_ns == 0;
+    if (next_boot_ns == 0)
+        boot_timer_set(client_timers(fs->client), timer, clock_boot_ns(clock_system()) + PAUSE_NS);
+    else if (next_boot_ns != STOP_NEVER && !timer->armed)
+        boot_timer_set(client_timers(fs->client), timer, next_boot_ns);
+    if (stopping_sweep(&fs->stopping) || next_boot_ns == STOP_NEVER)
+        fs->loss.on_jobs_ended(fs);
+    if (fs->on_deadline != NULL) /* The supervisor learns of the progress. */
+        fs->on_deadline(fs->arg, 0);
+}
+
+void job_signal_init(struct fs *fs, struct job_journal *journal)
+{
+    stopping_init(&fs->stopping, journal, &fs->saved,
+                  (struct stopping_hooks){offer_locks, on_searched, wake, fs});
+    fs->stop_timer = (struct boot_timer){.cb = on_timer, .arg = fs};
+}
+
+void job_signal_send(struct fs *fs, bool is_urgent)
+{
+    bool steps = is_urgent || !fs->has_signaled;
+    fs->has_signaled = true;
+    while (steps) {
+        steps = stopping_step(&fs->stopping) == 0 && is_urgent;
+        if (steps && fs->on_deadline != NULL)
+            fs->on_deadline(fs->arg, 0);
+    }
+    wake(fs);
+}
+
+uint32_t job_signal_on_flush(struct handle *h, uint32_t tid)
+{
+    struct stopping *s = &h->fs->stopping;
+    uint32_t job = stopping_note_close(s, h->number, tid);
     /* Without `lost=`, only a shutdown needs the heirs, so closing an unlocked file stays free. */
-    bool is_enabled = job_signal_is_enabled(h->fs);
-    bool is_needed = is_enabled || (h->lease != NULL && h->lease->state == LEASE_LIVE);
-    const struct lock_owner *l;
+    bool is_enabled = job_signal_applies(h->fs, NULL);
+    bool is_needed = h->lease != NULL && h->lease->state == LEASE_LIVE;
+    struct lock_owner *l;
+    if (is_needed && job != 0) {
+        stopping_mark(s, &h->lease->job.mark, job);
+        lease_changed(h->lease);
+    }
     LIST_FOREACH(l, &h->lock_owners, in_handle) {
         is_needed |= l->ranges.n > 0;
+        if (l->ranges.n > 0 && job != 0) {
+            stopping_mark(s, &l->mark, job);
+            lock_owner_changed(l);
+        }
     }
     /* The caller may have many children, but only one that is younger than the open is an heir. */
-    if (is_needed && (h->fork_stamp == 0 || h->fork_stamp != job_fork_stamp()) &&
+    if ((is_enabled || is_needed) && (h->fork_stamp == 0 || h->fork_stamp != job_fork_stamp()) &&
         job_note_close(&h->heirs, tid, is_enabled))
         handle_changed(h);
+    return job;
 }

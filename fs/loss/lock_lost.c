@@ -1,16 +1,12 @@
 #include "fs/loss/lock_lost.h"
 
 #include "fs/cluster/cluster_rpc.h"
-#include "fs/core/grace_period.h"
 #include "fs/flock/request.h"
 #include "fs/loss/fence.h"
-#include "fs/loss/freeze.h"
 #include "fs/loss/job_signal.h"
 #include "fs/loss/lost_walk.h"
 #include "fs/loss/revalidate.h"
-#include "fs/sys/signaled.h"
 #include "raftstore/base/protocol.h"
-#include "raftstore/client/deadline.h"
 #include "raftstore/client/resume.h"
 #include "raftstore/wire/pack.h"
 
@@ -77,21 +73,27 @@ static struct loss_cause session_loss_cause(const struct fs *fs)
 /* Signal the jobs of a lost session.  This precedes all other work, since the next grant is near. */
 static void signal_session(struct fs *fs)
 {
-    struct job_signal s;
-    if (!job_signal_is_enabled(fs) || fs->lock_files == NULL)
+    if (!job_signal_applies(fs, NULL) || fs->lock_files == NULL)
         return;
-    job_signal_begin_loss(&s, fs, GRACE_SESSION, client_session_grace_end_boot_ns(fs->client));
-    s.deadline_boot_ns = client_info(fs->client).session_deadline_boot_ns;
+    struct stop_plan plan = job_signal_plan(fs, NULL, session_loss_cause(fs).reason, true);
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         FOREACH_OWNER(l, f) {
             if (!lock_owner_holds(l) || l->lost)
                 continue;
             l->signaled = process_of(l);
-            if (job_signal_lock(&s, l) && !fs->options->lost_freeze)
-                lock_owner_notify(l, NOTICE_REPORTED);
+            if (!fs->closed || fs->ending == LOSS_NONE)
+                job_signal_lock(l, plan);
         }
     }
-    job_signal_end(&s);
+    job_signal_send(fs, fs->options->grace_ms == 0);
+}
+
+static void thaw(struct fs *fs, int number)
+{
+    if (!fs->options->lost_freeze && fs->stopping.members == NULL)
+        return;
+    stopping_thaw(&fs->stopping, number);
+    job_signal_send(fs, false);
 }
 
 /* After signal_session(), mark an owner's locks as possibly lost. */
@@ -100,7 +102,7 @@ static void on_lost(struct pass *pass, struct lock_owner *l)
     struct fs *fs = pass->fs;
     if (l->lost)
         return;
-    struct process_id process = job_signal_is_enabled(fs) ? l->signaled : process_of(l);
+    struct process_id process = job_signal_applies(fs, NULL) ? l->signaled : process_of(l);
     if (!pass->has_lost) {
         pass->has_lost = true;
         client_revoke_changes(fs->client);
@@ -115,7 +117,7 @@ static void on_lost(struct pass *pass, struct lock_owner *l)
 static void release_if_notified(struct pass *pass, struct lock_owner *l)
 {
     (void)pass;
-    if (l->notice == NOTICE_NONE)
+    if (l->notice == NOTICE_NONE || lock_owner_awaits_job(l))
         return;
     lose(l);
     flock_release_owner(l);
@@ -124,11 +126,10 @@ static void release_if_notified(struct pass *pass, struct lock_owner *l)
 /* Handle a resumed session, whose holds are all intact in the cluster. */
 static void on_resumed(struct pass *pass, struct lock_owner *l)
 {
-    if (l->notice == NOTICE_NONE) {
+    if (l->notice == NOTICE_NONE)
         lock_owner_set_lost(l, false);
-    } else if (!grace_session_pending(pass->fs)) {
+    else
         release_if_notified(pass, l);
-    }
 }
 
 static void on_ended(struct pass *pass, struct lock_owner *l)
@@ -151,89 +152,71 @@ void lock_lost_session(struct fs *fs, enum client_session_event event)
         signal_session(fs);
         each(fs, on_lost);
     } else if (event == CLIENT_SESSION_RESUMED) {
-        if (fs->options->lost_freeze)
-            grace_session_cancel(fs);
         each(fs, on_resumed);
-        freeze_signal_all(fs, SIGCONT);
+        thaw(fs, SIGCONT);
         flock_session_resumed(fs);
     } else if (event == CLIENT_SESSION_ENDED) {
         signal_session(fs);
         each(fs, on_ended);
-        freeze_signal_all(fs, SIGKILL);
+        thaw(fs, SIGKILL);
         flock_session_ended(fs);
     }
 }
 
-void lock_lost_grace_ended(struct fs *fs)
+/* A mark must not outlast its job, because PIDs are reused.  Return: true if the job has ended. */
+static bool unmark(const struct fs *fs, struct job_mark *mark)
 {
+    if (mark->job == 0 || stopping_keeps(&fs->stopping, mark))
+        return false;
+    mark->job = 0;
+    return true;
+}
+
+void lock_lost_after_jobs(struct fs *fs)
+{
+    struct lease *h, *next;
+    for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
+        FOREACH_OWNER(l, f) {
+            if (unmark(fs, &l->mark))
+                lock_owner_changed(l);
+        }
+    }
+    HASH_ITER(hh, fs->leases.by_token, h, next)
+    {
+        if (!unmark(fs, &h->job.mark))
+            continue;
+        lease_changed(h);
+        if (h->is_unheld)
+            auto_renew_lock_changed(h);
+    }
     /* Without a live session, the next session event releases the locks. */
     if (client_session_live(fs->client))
         each(fs, release_if_notified);
 }
 
-/* Signal a job again, if a daemon has died between its first signal and saving the loss.  The holder's
- * exit would otherwise release the lock, and nothing would stop the other members. */
-static void resume_signal(struct pass *pass, struct lock_owner *l)
-{
-    struct fs *fs = pass->fs;
-    struct job_signal s;
-    if (l->lost || l->n_successors == 0 ||
-        signaled_next_member(l->token, l->successors[0].pid, &(size_t){0}).pid == 0)
-        return;
-    l->is_ending = true;
-    job_signal_begin_loss(&s, fs, GRACE_LOCK, client_session_grace_end_boot_ns(fs->client));
-    s.deadline_boot_ns = client_info(fs->client).session_deadline_boot_ns;
-    (void)job_signal_lock(&s, l);
-    job_signal_end(&s);
-}
-
-/* Keep a lost lock for its whole grace period, because another supervisor may have orphaned members. */
-static void assume_orphans(struct pass *pass, struct lock_owner *l)
-{
-    struct fs *fs = pass->fs;
-    struct client_info info = client_info(fs->client);
-    uint64_t lost_boot_ns = clock_boot_ns(clock_system());
-    if (info.session_deadline_boot_ns != 0 && info.session_deadline_boot_ns < lost_boot_ns)
-        lost_boot_ns = info.session_deadline_boot_ns;
-    uint64_t end_boot_ns = deadline_after_grace(lost_boot_ns, info.session_grace_ms);
-    if (l->lost && l->n_successors > 0)
-        grace_begin(fs, (struct grace_member){.uid = l->uid,
-                                              .job = l->successors[0].pid,
-                                              .cause = GRACE_SESSION,
-                                              .since = job_origin_now(0),
-                                              .end_boot_ns = end_boot_ns});
-}
-
 void lock_lost_restored(struct fs *fs)
 {
-    freeze_restore(fs);
     fence_restored(fs);
     if (client_info(fs->client).session_id == 0)
         lock_lost_session(fs, CLIENT_SESSION_ENDED);
     else
         client_check_session(fs->client); /* Leads to lock_lost_session(). */
-    if (job_signal_is_enabled(fs))
-        each(fs, resume_signal);
-    if (!signaled_is_complete() && fs->options->lost_signal != 0 && grace_session_pending(fs) &&
-        !client_session_live(fs->client))
-        each(fs, assume_orphans);
 }
 
 void lock_lost(struct fs *fs, struct lock_owner *l, struct loss_cause cause)
 {
     struct process_id process = process_of(l);
-    if (job_signal_is_enabled(fs)) {
-        struct job_signal s;
-        job_signal_begin_loss(&s, fs, GRACE_LOCK, client_session_grace_end_boot_ns(fs->client));
-        if (l->lost && !fs->options->lost_freeze) /* The job got its signal with the session. */
-            s.search.signal = 0;
-        job_signal_set_reason(&s, cause.reason);
-        (void)job_signal_lock(&s, l);
-        job_signal_end(&s);
+    bool is_stopping = lock_owner_awaits_job(l);
+    if (job_signal_applies(fs, NULL)) {
+        struct stop_plan plan = job_signal_plan(fs, NULL, cause.reason, false);
+        if (!l->lost ||
+            plan.signal == SIGKILL) /* Otherwise the job got its signal with the session. */
+            job_signal_lock(l, plan);
+        job_signal_send(fs, cause.reason == LOSS_UNCONFIRMED);
     }
     /* The session may have timed out before the cluster shows that the lock is gone.  A holder that
      * knows of that loss no longer relies on the lock, except during its grace period. */
-    if (!l->lost || l->notice == NOTICE_NONE || grace_session_pending(fs)) {
+    if (!l->lost || l->notice == NOTICE_NONE || is_stopping) {
         loss_log_lock(bytes_str(l->path), l->token, process.pid, cause);
         fs->loss.on_lock_lost(fs, l);
         fence_note_loss(l, process);
@@ -342,10 +325,10 @@ static void on_renamed(struct fs *fs, const Hf__Event *event)
         on_moved_with_file(fs, l, event);
         return;
     }
+    on_taken_away(fs, event, LOSS_RENAMED);
     char *path = pack_text(event->path2);
     cluster_release(fs, path, event->token);
     free(path);
-    on_taken_away(fs, event, LOSS_RENAMED);
 }
 
 void lock_lost_on_event(struct fs *fs, const Hf__Event *event)
@@ -381,39 +364,13 @@ bool lock_lost_stops_walk(const struct fuse_request *r, uint64_t inode)
     return true;
 }
 
-static uint64_t last_deadline_boot_ns(const struct client_lease *lease)
-{
-    struct client_lease_state state = client_lease_state(lease);
-    bool is_capped = state.cap_boot_ns != 0 && state.cap_boot_ns < state.until_boot_ns;
-    return is_capped ? state.cap_boot_ns : state.until_boot_ns;
-}
-
-static void signal_lease(struct fs *fs, const struct lease *h, enum loss_reason reason)
-{
-    struct job_signal s;
-    if (!job_signal_is_enabled(fs))
-        return;
-    /* A lease without a deadline has ended earlier. */
-    job_signal_begin_loss(
-        &s, fs, GRACE_LOCK,
-        h->deadline != NULL ? client_lease_grace_end_boot_ns(h->deadline, h->grace_ms) : 0);
-    s.deadline_boot_ns = h->deadline != NULL ? last_deadline_boot_ns(h->deadline) : 0;
-    job_signal_set_reason(&s, reason);
-    (void)job_signal_lease(&s, h);
-    job_signal_end(&s);
-}
-
-void lease_resume_signal(struct fs *fs, const struct lease *h)
-{
-    if (h->n_successors > 0 &&
-        signaled_next_member(h->token, h->successors[0].pid, &(size_t){0}).pid != 0)
-        signal_lease(fs, h, LOSS_UNKNOWN);
-}
-
 void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause)
 {
-    signal_lease(fs, h, cause.reason);
-    if (h->lost && h->is_given_up) /* Only the grace period of a reported loss has ended. */
+    if (job_signal_applies(fs, h) && (!fs->closed || fs->ending == LOSS_NONE)) {
+        job_signal_lease(fs, h, job_signal_plan(fs, h, cause.reason, false));
+        job_signal_send(fs, cause.reason == LOSS_UNCONFIRMED);
+    }
+    if (h->lost || h->is_reported) /* Only the grace period of a reported loss has ended. */
         return;
     loss_log_lease(bytes_str(h->at->path), h->token, h->n_successors > 0 ? h->successors[0].pid : 0,
                    cause);
@@ -431,7 +388,7 @@ void lock_lost_close(struct fs *fs)
             lease_report_loss(fs, h, loss_cause(LOSS_UNMOUNTED));
     }
     /* Kill the frozen processes, because no daemon will be left to resume them. */
-    freeze_signal_all(fs, SIGKILL);
+    stopping_thaw(&fs->stopping, SIGKILL);
 }
 
 void fs_on_gap(struct fs *fs)
@@ -443,7 +400,7 @@ void fs_on_gap(struct fs *fs)
     each(fs, revalidate);
     HASH_ITER(hh, fs->leases.by_token, h, next)
     {
-        if (h->state == LEASE_LIVE)
+        if (h->state == LEASE_LIVE || h->may_be_directory)
             revalidate_lease(fs, h);
     }
     if (fs->n_lock_owners_made > 0)

@@ -7,8 +7,8 @@
  * notified are valid again, frozen processes continue, and the other locks are released. If the
  * session has ended, all its locks are lost permanently and frozen processes are killed.
  *
- * With `grace=`, a signaled process is killed when the grace period ends (fs/core/grace_period.h),
- * and a resumed session keeps its locks until then. */
+ * With `grace=`, a signaled process is killed when the grace period ends (fs/job/stopping.h),
+ * and a resumed session keeps its locks until their job has exited. */
 #ifndef HOLDFAST_FS_LOSS_LOCK_LOST_H
 #define HOLDFAST_FS_LOSS_LOCK_LOST_H
 
@@ -25,9 +25,8 @@ void lock_lost_restored(struct fs *fs);
  * that result, and it is due by `until_boot_ns`. */
 void lock_lost_by_reinstatement(struct fs *fs, uint64_t until_boot_ns);
 
-/* Handle the end of the grace period (mount option `grace=`) after a session loss: release the
- * locks that were kept while their processes were stopping. */
-void lock_lost_grace_ended(struct fs *fs);
+/* Release the lost locks and the unheld leases whose stopping jobs have ended. */
+void lock_lost_after_jobs(struct fs *fs);
 
 /* Handle the loss of one lock, as opposed to the whole session. May free `l`. */
 void lock_lost(struct fs *fs, struct lock_owner *l, struct loss_cause cause);
@@ -58,8 +57,5 @@ bool lock_lost_during(const struct fuse_request *r);
 /* Like lock_lost_during(), for a GETATTR of `inode`, which must fail if the result is
  * true.  Also stops the rest of the call, in case the kernel ignores that error. */
 bool lock_lost_stops_walk(const struct fuse_request *r, uint64_t inode);
-
-/* Signal the job of a restored lease again, if the previous daemon died before it had saved the loss. */
-void lease_resume_signal(struct fs *fs, const struct lease *h);
 
 #endif

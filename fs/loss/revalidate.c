@@ -24,6 +24,7 @@ struct revalidation {
     /* This check pages through all holds of the mount's session; `token` and `start` are the
      * position of the next page. */
     bool of_session;
+    bool of_directory; /* The query is for the directory that a lease may have become. */
     uint64_t start;
     /* Owner string of the flock or fcntl lock to check (owned); NULL when checking a lease or the
      * whole session. */
@@ -141,6 +142,15 @@ static bool check_lock(const struct revalidation *d, const Hf__QueryReply *reply
 static bool build_lease_query(struct revalidation *d, Hf__Query *query)
 {
     const struct lease *h = leases_find(&d->fs->leases, d->token);
+    d->of_directory = h != NULL && h->may_be_directory;
+    if (d->of_directory) { /* The response has this entry's full path only if the directory exists. */
+        query->what = HF__QUERY__WHAT__SHOW;
+        query->brief = true;
+        target_query(d->fs,
+                     &(struct target){.path = "x", .parent_id = LOCK_LEASE_DIRECTORY | h->token},
+                     query);
+        return true;
+    }
     if (h == NULL || h->state != LEASE_LIVE)
         return false;
     d->stamp_ns = client_lease_stamp_ns(h->deadline);
@@ -157,7 +167,7 @@ static void on_adopted(void *arg, const struct client_result *r)
     bool ended =
         r->status == 0 && (r->result->code == LOCK_NOT_HELD || r->result->code == LOCK_NOT_OWNER);
     if (h != NULL && ended) /* The lease ended between the query and the renewal. */
-        leases_gone(h, loss_cause(LOSS_UNKNOWN));
+        revalidate_gone_lease(d->fs, h, loss_cause(LOSS_UNKNOWN));
     revalidation_free(d);
 }
 
@@ -187,17 +197,44 @@ static void adopt(struct fs *fs, const struct lease *h, const Hf__Hold *shown)
         revalidation_free(d);
 }
 
+void revalidate_gone_lease(struct fs *fs, struct lease *h, struct loss_cause cause)
+{
+    if (!h->is_provisional_dir || h->state != LEASE_LIVE ||
+        (cause.reason != LOSS_RELEASED && cause.reason != LOSS_UNKNOWN)) {
+        leases_gone(h, cause);
+        return;
+    }
+    h->may_be_directory = !cluster_lacks_ids(fs);
+    if (h->may_be_directory)
+        revalidate_lease(fs, h);
+    lease_end(h,
+              h->may_be_directory || cause.reason == LOSS_RELEASED ? loss_cause(LOSS_NONE) : cause);
+}
+
+static void check_directory(struct lease *h, const Hf__QueryReply *reply)
+{
+    lease_ref(h);
+    if (h->may_be_directory && (reply->n_nodes == 0 || reply->nodes[0]->path.len <= 1)) {
+        lease_report(h, loss_cause(LOSS_RELEASED));
+        h->lost = true;
+    }
+    h->may_be_directory = false;
+    lease_changed(h);
+    lease_unref(h);
+}
+
 static void check_lease(const struct revalidation *d, const Hf__QueryReply *reply)
 {
     struct fs *fs = d->fs;
     struct lease *h = leases_find(&fs->leases, d->token);
     if (h == NULL)
         return;
+    if (d->of_directory) {
+        check_directory(h, reply);
+        return;
+    }
     if (reply->n_nodes == 0 || reply->nodes[0]->n_holds == 0) {
-        if (h->for_request) /* The response to that request shows whether this is a loss. */
-            h->is_gone = true;
-        else
-            leases_gone(h, loss_cause(LOSS_UNKNOWN));
+        revalidate_gone_lease(fs, h, loss_cause(LOSS_UNKNOWN));
         return;
     }
     const Hf__Hold *shown = reply->nodes[0]->holds[0];

@@ -6,7 +6,7 @@
 #ifndef HOLDFAST_FS_LOSS_REVALIDATE_H
 #define HOLDFAST_FS_LOSS_REVALIDATE_H
 
-#include "fs/lease/loss_log.h"
+#include "fs/job/loss_log.h"
 
 #include <bsd/sys/queue.h>
 #include <stdbool.h>
@@ -50,5 +50,9 @@ void revalidate_lease(struct fs *fs, const struct lease *h);
 
 /* Queue a search for holds of the session that have no local owner. */
 void revalidate_session(struct fs *fs);
+
+/* Like leases_gone().  The cluster also releases the lease of a new directory when that gets its first
+ * entry.  That is not a loss, so a query decides whether the directory remains. */
+void revalidate_gone_lease(struct fs *fs, struct lease *h, struct loss_cause cause);
 
 #endif

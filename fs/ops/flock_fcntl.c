@@ -36,7 +36,7 @@ static void start(fuse_req_t req, struct handle *h, uint64_t owner, const struct
     fence_note_call(req);
     if (want->mode == RANGE_NONE && handle_lost(h))
         dismiss_if_lost(lock_owner_find(h, want->kind, owner));
-    int r = want->mode != RANGE_NONE && (o->lost_signal != 0 || o->lost_freeze)
+    int r = want->mode != RANGE_NONE && stop_plan_applies(o, true)
                 ? process_identify(h->fs->processes, (uint32_t)caller->pid, &lineage)
                 : 0;
     /* A process that /proc hides from the daemon (EACCES) may lock, like one in another PID

@@ -75,10 +75,10 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
     uint64_t token = r->result->token;
     /* Release a grant that arrives after its own deadline, or after the caller has stopped waiting.
      */
-    if (!fuse_request_waiting(&a->request) ||
+    if (!fuse_request_waiting(&a->request) || fs->ending == LOSS_UNMOUNTED ||
         r->deadline_boot_ns <= clock_boot_ns(clock_system())) {
         cluster_release(fs, a->path, token);
-        lease_acquire_done(a, ETIMEDOUT);
+        lease_acquire_done(a, fs->ending == LOSS_UNMOUNTED ? ENOTCONN : ETIMEDOUT);
         return;
     }
     target_correct_path(&a->path, r->result);

@@ -10,7 +10,6 @@
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
-#include "fs/loss/lock_lost.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/client/resume.h"
@@ -170,6 +169,8 @@ static int lease_change_renewed(struct lease_change *a, const struct client_resu
     }
     if (!lease_is_live(a->lease)) /* The lease expired before the response arrived. */
         return ESTALE;
+    if (fuse_request_waiting(&a->request))
+        lease_job_renewed(a->lease, a->request.caller.uid, (uint32_t)a->request.caller.pid);
     return a->command.verb == COMMAND_KEEP ? lease_change_keep(a) : 0;
 }
 
@@ -180,6 +181,8 @@ static void lease_change_release_failed(struct lease_change *a, const struct cli
 {
     if (a->lease == NULL)
         return;
+    if (r->status == -ETIMEDOUT && a->others)
+        lease_report(a->lease, loss_cause(LOSS_RELEASED));
     if (r->status == -ETIMEDOUT)
         cluster_release(a->request.fs, a->path, a->token);
     else
@@ -226,16 +229,14 @@ static void on_result(void *arg, const struct client_result *r)
         return;
     }
     if (error == 0 && is_release && h != NULL) {
-        if (a->others)
-            lease_report_loss(a->request.fs, h, loss_cause(LOSS_RELEASED));
-        leases_ended(h);
+        lease_end(h, loss_cause(LOSS_NONE));
     } else if (is_release && !gone) {
         lease_change_release_failed(a, r);
     } else if (error == 0 &&
                (a->command.verb == COMMAND_RENEW || a->command.verb == COMMAND_KEEP)) {
         error = lease_change_renewed(a, r);
     } else if (h != NULL && gone) {
-        leases_lost(h, loss_cause(LOSS_UNKNOWN));
+        lease_end(h, loss_cause(LOSS_UNKNOWN));
     }
     lease_change_shortened(a, r);
     if (gone && a->command.verb == COMMAND_NOTE && r->result->repeated_)
@@ -320,6 +321,7 @@ static void lease_change_send(struct lease_change *a)
         a->shortens = false;
         lease_change_done(a, a->unlocks ? ETIMEDOUT : error);
     } else if (h != NULL && a->command.verb == COMMAND_RELEASE) {
+        h->is_taken |= a->others && h->state == LEASE_LIVE;
         leases_releasing(h, true);
     } else if (h != NULL && a->command.verb == COMMAND_RENAME) {
         leases_moving(h, a->to);
@@ -565,8 +567,11 @@ static bool lease_change_inherit(struct lease_change *a)
     a->released_file = old->command->file_id != 0 || old->command->parent_id == 0;
     a->token = old->command->token;
     a->unlocks = a->command.verb == COMMAND_RELEASE && a->token == 0;
-    if (lease_change_hold(a) != NULL && a->command.verb == COMMAND_RELEASE)
+    if (lease_change_hold(a) != NULL && a->command.verb == COMMAND_RELEASE) {
+        a->lease->is_taken = a->others =
+            a->command.token != 0 && !fuse_request_owns(&a->request, a->lease);
         leases_releasing(a->lease, true);
+    }
     int error = cluster_request(&a->request, old->command, on_result, a);
     if (error != 0)
         lease_change_done(a, error);

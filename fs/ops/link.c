@@ -46,6 +46,7 @@ static void linked(struct lease_change *a)
     struct lease *l = leases_add(&fs->leases, a->to, result->token, a->request.caller.uid, &owner,
                                  result->ttl_ms, a->result->deadline_boot_ns);
     l->grace_ms = a->lease != NULL ? a->lease->grace_ms : 0;
+    lease_job_renewed(l, a->request.caller.uid, (uint32_t)a->request.caller.pid);
     leases_end_earlier(l);
     inode_link(inode, from);
     inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->context), a->to);

@@ -99,6 +99,14 @@ void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
         return;
     }
     directory->asked_mono_ns = 0; /* The parent's cached times become stale. */
+    /* A former lease has evidently become this directory, which a later query would not find. */
+    struct lease *former = leases_find(&fs->leases, fs_entry_at(fs, path) ^ LOCK_LEASE_DIRECTORY);
+    if (former != NULL && former->is_provisional_dir && former->state == LEASE_LIVE) {
+        lease_end(former, loss_cause(LOSS_NONE));
+    } else if (former != NULL) {
+        former->may_be_directory = false;
+        lease_changed(former);
+    }
     uint64_t step = request_progress(fs);
     struct target target = target_of_name(directory, path);
     if (step == DIR_STEP_LOCK || (step == 0 && path_names_lock(name)))

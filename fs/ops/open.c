@@ -12,6 +12,7 @@
 #include "fs/fuse/reply.h"
 #include "fs/loss/fence.h"
 #include "fs/loss/job_signal.h"
+#include "fs/loss/lock_lost.h"
 #include "fs/ops/lease_acquire.h"
 #include "fs/ops/ops.h"
 #include "fs/ops/report_open.h"
@@ -157,9 +158,9 @@ void ops_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     if (h == NULL)
         return;
     fence_note_call(req);
-    job_signal_on_flush(h, (uint32_t)fuse_req_ctx(req)->pid);
-    if (h->fs->lock_files != NULL && !job_signal_keeps_locks(h))
-        flock_flush(h, fi->lock_owner);
+    uint32_t job = job_signal_on_flush(h, (uint32_t)fuse_req_ctx(req)->pid);
+    if (h->fs->lock_files != NULL)
+        flock_flush(h, fi->lock_owner, job);
     if (handle_lease(h) != NULL)
         lease_file_closing(handle_lease(h), (uint32_t)fuse_req_ctx(req)->pid);
     if (!write_on_flush(req, h, fi->lock_owner) && !small_file_ops_flush(req, h))
@@ -179,11 +180,15 @@ void ops_release_after_jobs(struct fs *fs)
 {
     struct handle *h, *next;
     LIST_FOREACH_SAFE(h, &fs->handles, link, next) {
-        if (h->awaits_job && !job_signal_keeps_locks(h)) {
+        handle_ref(h);
+        if (!flock_awaits_job(h, false) && h->awaits_job) {
             h->awaits_job = false;
             release(h);
         }
+        next = LIST_NEXT(h, link); /* A released lock owner can free another handle. */
+        handle_unref(fs, h);
     }
+    lock_lost_after_jobs(fs);
 }
 
 /* The last close releases the file's flock and fcntl locks, but not a lease acquired with
@@ -194,7 +199,7 @@ void ops_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     (void)ino;
     if (h == NULL)
         return;
-    h->awaits_job = job_signal_keeps_locks(h);
+    h->awaits_job = flock_awaits_job(h, true);
     if (h->awaits_job)
         handle_changed(h);
     else

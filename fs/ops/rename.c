@@ -51,7 +51,7 @@ static void give_up(const struct lease_change *a)
 {
     struct lease *h = a->lease;
     if (h != NULL && h->state == LEASE_LIVE)
-        leases_give_up(h);
+        lease_report(h, loss_cause(LOSS_UNCONFIRMED));
     if (h == NULL || !h->lost || h->grace_ms == 0)
         cluster_release(a->request.fs, a->path, a->token);
 }
@@ -144,7 +144,7 @@ static void on_file_renamed(struct file_change *c, int error)
     if (left != NULL && error != 0)
         leases_not_released(left);
     else if (left != NULL)
-        leases_ended(left); /* May free `left`. */
+        lease_end(left, loss_cause(LOSS_NONE)); /* May free `left`. */
     if (name != NULL && error == 0)
         lock_owners_leave_name(name);
     if (error == 0)

@@ -2,7 +2,6 @@
 
 #include "fs/cluster/pending_commands.h"
 #include "fs/control/control.h"
-#include "fs/core/grace_period.h"
 #include "fs/file/dir_handle.h"
 #include "fs/file/handle.h"
 #include "fs/flock/request.h"
@@ -22,6 +21,8 @@ void fs_save(struct fs *fs)
         return;
     mount_state_check(fs);
     saved_write(&fs->saved);
+    if (fs->stopping.journal->n_saved != fs->stopping.position)
+        fs->stopping.journal->n_saved = fs->stopping.position;
     if (!records_ok(fs->saved.records) && !fs->mount_state.forgotten) {
         fs->mount_state.forgotten = true;
         LOG_ERROR(
@@ -31,12 +32,18 @@ void fs_save(struct fs *fs)
     }
 }
 
+static int jobs_restore(struct fs *fs)
+{
+    stopping_restore(&fs->stopping, fs->saved.records, fs->options);
+    return 0;
+}
+
 int fs_restore(struct fs *fs)
 {
     /* Order matters: each step may reference objects that earlier steps restore, and
      * `.holdfast/events` must exist before lost locks are reported there. */
     static int (*const parts[])(struct fs *fs) = {
-        mount_state_restore, request_progress_restore, grace_restore,          control_restore,
+        mount_state_restore, request_progress_restore, jobs_restore,           control_restore,
         inodes_restore,      leases_restore,           handles_restore,        dir_handles_restore,
         lockers_restore,     inotify_restore,          detached_calls_restore,
     };

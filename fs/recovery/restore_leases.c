@@ -3,7 +3,6 @@
 #include "fs/cluster/pending_commands.h"
 #include "fs/lease/auto_renew.h"
 #include "fs/lease/lease_saved.h"
-#include "fs/loss/lock_lost.h"
 #include "fs/saved/saved_fields.h"
 #include "raftstore/base/log.h"
 #include "raftstore/wire/pack.h"
@@ -68,6 +67,8 @@ static void restore_one(struct lease_table *t, const struct found_lease *f)
     h->origin = saved_job_origin(m->origin);
     h->successors = saved_successors_take(m->successor_pids, m->n_successor_pids,
                                           m->successor_starts, &h->n_successors);
+    h->may_be_directory = m->may_be_directory;
+    lease_job_restore(h, m);
     if (h->state != LEASE_ENDED)
         auto_renew_restore(h, m);
 }
@@ -110,8 +111,6 @@ void leases_restored(struct fs *fs)
     struct lease *h, *next;
     HASH_ITER(hh, fs->leases.by_token, h, next)
     {
-        if (lease_is_live(h))
-            lease_resume_signal(fs, h);
         if (h->state == LEASE_RELEASING && !h->left)
             cluster_release(fs, h->at->path, h->token);
         else if (lease_is_live(h))

@@ -94,6 +94,10 @@ restore_one(struct fs *fs, const Saved__LockOwner *m, uint64_t place, struct fou
     l->successors = saved_successors_take(m->successor_pids, m->n_successor_pids,
                                           m->successor_starts, &l->n_successors);
     refer(fs, &f, m);
+    l->is_closed = m->is_closed;
+    l->mark.job = m->job;
+    if (m->job == 0 && (m->lost || (l->handle != NULL && l->handle->awaits_job)))
+        stopping_mark(&fs->stopping, &l->mark, l->process.pid); /* Version 0.7.0 saves no mark. */
     if (l->adopted == NULL)
         l->ranges.counter = &fs->n_held[l->kind];
     if (lock_owner_ranges_restore(l, m, &all->ranges) < 0) {

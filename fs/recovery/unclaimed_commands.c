@@ -22,7 +22,7 @@ static void settle_lock(struct fs *fs, const char *path, const Hf__Command *comm
     if (releases)
         flock_restore_release(fs, path, command);
     else if (replaced != NULL)
-        leases_give_up(replaced);
+        lease_report(replaced, loss_cause(LOSS_UNCONFIRMED));
     if (l == NULL || l->lost || flock_restore_rollback(l, command))
         return;
     if (l->ranges.n == 0 && l->covers == NULL)
@@ -44,7 +44,7 @@ static void settle_lease(struct fs *fs, const char *path, const Hf__Command *com
              "lease is unknown",
              "path=%s token=%" PRIu64, log_quote(bytes_str(path)), h->token);
     if (h->state == LEASE_LIVE && command->op == LOCK_OP_RENAME)
-        leases_give_up(h);
+        lease_report(h, loss_cause(LOSS_UNCONFIRMED));
     cluster_release(fs, path, h->token);
 }
 

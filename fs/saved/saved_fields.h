@@ -56,13 +56,12 @@ static inline Saved__Origin saved_origin(struct job_origin origin)
     out.ticks = origin.ticks;
     out.last_pid = origin.last_pid;
     out.session = origin.session;
-    out.n_in_session = origin.n_in_session;
     return out;
 }
 
 static inline struct job_origin saved_job_origin(const Saved__Origin *o)
 {
-    return o != NULL ? (struct job_origin){o->ticks, o->last_pid, o->session, o->n_in_session}
+    return o != NULL ? (struct job_origin){o->ticks, o->last_pid, o->session}
                      : (struct job_origin){0};
 }
 

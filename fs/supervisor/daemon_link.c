@@ -41,7 +41,7 @@ static void send_message(struct daemon_link *l, struct daemon_link_message *m, i
         memcpy(CMSG_DATA(c), &fd, sizeof fd);
     }
     while (sendmsg(l->fd, &head, MSG_NOSIGNAL) < 0)
-        if (errno != EINTR) { /* The supervisor has exited, so this daemon is about to be killed. */
+        if (errno != EINTR) { /* The supervisor has exited. */
             LOG_WARN("cannot send a message to the supervisor", "type=%u error=%d", m->type, errno);
             return;
         }

@@ -22,7 +22,7 @@ struct daemon_link_message {
     uint32_t type;
     uint32_t has_text;
     uint64_t number;
-    /* Heartbeats only: the earliest deadline of a session or lease that depends on the daemon. */
+    /* Heartbeats only: the earliest time at which a job may need a signal. */
     uint64_t deadline_boot_ns;
     char text[DAEMON_LINK_TEXT_BYTES]; /* NUL-terminated; only the used part is sent. */
 };

@@ -1,32 +1,28 @@
-/* Signals the holders of lost locks while a mount has no daemon: first with the signal of the mount
- * option `lost=`, then with SIGKILL when the period of the option `grace=` expires.
+/* Stops the jobs of expired locks (fs/job/stopping.h) while a mount has no daemon, or a late one.
  *
- * The supervisor reads the holders and their deadlines from the saved state of a dead daemon, and
- * discards them when the next daemon is ready.  That daemon finds the same deadlines expired, so both
- * use signaled_send_once(). */
+ * The supervisor reads the holders and their deadlines from the saved state, and discards them at the
+ * next heartbeat.  The daemon then continues from the journal. */
 #ifndef HOLDFAST_FS_SUPERVISOR_LOST_SIGNAL_H
 #define HOLDFAST_FS_SUPERVISOR_LOST_SIGNAL_H
 
-#include "fs/config/options.h"
+#include "fs/job/stopping.h"
 #include "fs/supervisor/saved_files.h"
 #include "raftstore/base/records.h"
 
+/* Set `options` and `journal`, zero the rest, and call lost_signal_clear(). */
 struct holders {
     const struct options *options;
+    struct job_journal *journal;
     struct saved_files files;
     struct holder *list; /* The lock holders, ordered by the deadline of their lock. Owned. */
-    size_t n;
-    size_t n_alloc;
-    size_t n_signaled;            /* Number of leading `list` entries already signaled. */
-    struct scheduled_kill *kills; /* The scheduled SIGKILLs, ordered by time. Owned. */
-    size_t n_kills;
-    size_t n_kills_alloc;
-    size_t n_killed; /* Number of leading `kills` entries already handled. */
+    size_t n, n_alloc;
+    size_t n_signaled; /* Number of leading `list` entries already signaled. */
+    struct stopping stopping;
+    struct saved_state unsaved;
+    uint64_t step_boot_ns; /* The next turn of `stopping`. */
+    int live_fd;           /* The saved state of a running daemon, or -1. */
+    uint64_t late_boot_ns; /* When that daemon counts as late. */
 };
-
-/* Return whether the mount signals processes that lose a lock (option `lost=`).  If it does not, no
- * holders are loaded or signaled. */
-bool lost_signal_is_enabled(const struct options *o);
 
 /* Log the locks that are lost because the mount ends without a daemon, also without the option
  * `lost=`.  No daemon may be writing to `records`. */
@@ -34,12 +30,16 @@ void lost_signal_log_final(const struct records *records);
 
 /* Replace the list of lock holders with those in the mount's saved state.  No daemon may be writing
  * to `records`. */
-void lost_signal_load(struct holders *h, const struct options *o, const struct records *records);
+void lost_signal_load(struct holders *h, const struct records *records);
 void lost_signal_clear(struct holders *h);
 
-/* Return when lost_signal_send_expired() must next be called, or UINT64_MAX for never. */
+/* Leave the jobs to the daemon, unless this deadline passes without another heartbeat.
+ * @records_fd: the saved state, or -1. */
+void lost_signal_expect(struct holders *h, int records_fd, uint64_t deadline_boot_ns);
+
+/* Return when lost_signal_send_due() must next be called, or UINT64_MAX for never. */
 uint64_t lost_signal_due_boot_ns(const struct holders *h);
-void lost_signal_send_expired(struct holders *h, uint64_t now_boot_ns);
+void lost_signal_send_due(struct holders *h);
 
 /* Block, and send each signal when it is due, until `fd` is readable or no signal is left.
  * Return: true if `fd` is readable. */

@@ -1,7 +1,6 @@
 #include "fs/supervisor/saved_files.h"
 
 #include "fs/inode/inode.h"
-#include "fs/sys/signaled.h"
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"
@@ -26,10 +25,8 @@ static int compare(const void *a, const void *b)
 
 static void add_mount(struct identities *all, const Saved__Mount *m)
 {
-    if (m == NULL || m->n_signaled_pids != m->n_signaled_starts)
-        return;
-    all->device = m->device;
-    signaled_restore(m->signaled_pids, m->signaled_starts, m->n_signaled_pids);
+    if (m != NULL)
+        all->device = m->device;
 }
 
 static void add_inode(struct identities *all, const Saved__Inode *m)
@@ -43,7 +40,7 @@ static void add_inode(struct identities *all, const Saved__Inode *m)
 static void
 add_handle(struct saved_files *files, const struct identities *all, const Saved__Handle *m)
 {
-    if (m == NULL || (!m->was_locked && m->lease == 0))
+    if (m == NULL || m->awaits_job || (!m->was_locked && m->lease == 0))
         return;
     const struct inode_numbers key = {.node = m->inode};
     const struct inode_numbers *inode =
@@ -55,11 +52,9 @@ add_handle(struct saved_files *files, const struct identities *all, const Saved_
         .identity = {all->device,
                      {inode != NULL ? inode->ino : 0, m->opened_ino,
                       inode_public_number(m->inode)}},
-        .kill_boot_ns = m->kill_boot_ns,
-        .kill_uid = m->kill_uid,
     };
     for (size_t i = 0; i < m->n_heirs; i++)
-        id_list_add(&f->heirs.pids, m->heirs[i]);
+        id_list_add(&f->heirs, m->heirs[i]);
     HASH_ADD(hh, files->by_number, number, sizeof f->number, f);
     if (f->lease != 0)
         HASH_ADD(hh_lease, files->by_lease, lease, sizeof f->lease, f);
@@ -97,7 +92,7 @@ void saved_files_clear(struct saved_files *files)
     HASH_CLEAR(hh, files->by_number);
     for (; f != NULL; f = next) {
         next = f->hh.next;
-        free(f->heirs.pids.ids);
+        free(f->heirs.ids);
         free(f);
     }
 }

@@ -12,10 +12,8 @@
 struct saved_file {
     uint64_t number;
     uint64_t lease; /* Token, or 0. */
-    struct heirs heirs;
+    struct id_list heirs;
     struct file_identity identity;
-    uint64_t kill_boot_ns;
-    uint32_t kill_uid;
     UT_hash_handle hh, hh_lease;
 };
 
@@ -24,7 +22,7 @@ struct saved_files {
     struct saved_file *by_number, *by_lease;
 };
 
-/* Fill an empty set, and restore the list of fs/sys/signaled.h. */
+/* Fill an empty set. */
 void saved_files_load(struct saved_files *files, const struct records *records);
 void saved_files_clear(struct saved_files *files);
 

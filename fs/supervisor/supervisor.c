@@ -6,7 +6,6 @@
 #include "fs/supervisor/mount_takeover.h"
 #include "fs/supervisor/standby.h"
 #include "fs/supervisor/watchdog.h"
-#include "fs/sys/signaled.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/notify.h"
@@ -21,6 +20,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/signalfd.h>
@@ -50,9 +50,7 @@ struct supervisor {
     struct socket_dir place;
     struct watchdog watchdog;
     enum watchdog_verdict stall; /* WATCHDOG_OK unless the watchdog killed this daemon. */
-    /* The lock holders to signal if their locks expire while no daemon is ready; otherwise
-     * empty. */
-    struct holders holders;
+    struct holders holders;      /* Empty while a daemon is ready and on time. */
     pid_t pid;
     int end_signal; /* The termination signal received, or 0. */
     bool foreign;   /* The saved state comes from another program, perhaps of another version. */
@@ -102,6 +100,7 @@ static int begin_signals(struct supervisor *k)
     (void)sigaddset(&set, SIGUSR1);
     (void)sigaddset(&set, SIGUSR2);
     (void)sigaddset(&set, SIGCHLD);
+    (void)sigaddset(&set, SIGCONT); /* A daemon inherits the mask. */
     if (sigprocmask(SIG_BLOCK, &set, NULL) < 0)
         return -errno;
     k->signal_fd = signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
@@ -151,6 +150,8 @@ static int run_daemon(struct supervisor *k, int link_fd, pid_t supervisor_pid)
 {
     struct daemon_link link;
     struct inheritance i = {.link = &link,
+                            .supervisor = supervisor_pid,
+                            .journal = k->holders.journal,
                             .fuse_fd = k->fuse_fd,
                             .socket_fd = k->place.listen_fd,
                             .socket_path = k->place.socket,
@@ -160,7 +161,8 @@ static int run_daemon(struct supervisor *k, int link_fd, pid_t supervisor_pid)
                             .n_explained = k->n_explained,
                             .fatal = k->fatal,
                             .foreign = k->foreign};
-    (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* Fails only for an invalid signal number. */
+    /* SIGCONT also reaches a stopped daemon.  The call fails only for an invalid signal number. */
+    (void)prctl(PR_SET_PDEATHSIG, stop_plan_applies(k->config->options, true) ? SIGCONT : SIGKILL);
     if (getppid() != supervisor_pid)
         return EXIT_FAILED;
     close_fd(&k->signal_fd);
@@ -210,8 +212,7 @@ static int start(struct supervisor *k, int *ret_status)
     k->pid_fd = (int)syscall(SYS_pidfd_open, k->pid, 0);
     k->ready = false;
     k->stall = WATCHDOG_OK;
-    watchdog_start(&k->watchdog, k->pid, lost_signal_is_enabled(k->config->options),
-                   k->until_boot_ns, now());
+    watchdog_start(&k->watchdog, k->pid, k->until_boot_ns, now());
     if (k->end_signal != 0)
         (void)kill(k->pid, k->end_signal);
     return 1;
@@ -229,7 +230,7 @@ static void on_ready(struct supervisor *k, const struct daemon_link_message *m)
         live_upgrade_unstore();
     if (k->ready) {
         lost_signal_clear(&k->holders);
-        signaled_set_complete();
+        k->holders.journal->is_incomplete = false;
     }
     k->foreign &= !k->ready;
     k->reported = true;
@@ -278,9 +279,12 @@ static bool receive(struct supervisor *k)
         } else if (m.type == DAEMON_LINK_STOPPING) {
             k->over = true;
             watchdog_stop(&k->watchdog);
+            if (k->ready) /* The daemon stops the jobs itself. */
+                lost_signal_clear(&k->holders);
             close_mount(k);
         } else if (m.type == DAEMON_LINK_HEARTBEAT && k->stall == WATCHDOG_OK) {
-            watchdog_heartbeat(&k->watchdog, m.number, m.deadline_boot_ns, now());
+            watchdog_heartbeat(&k->watchdog, m.number, now());
+            lost_signal_expect(&k->holders, k->records_fd, m.deadline_boot_ns);
         }
     }
     return r != 0;
@@ -302,7 +306,7 @@ static void reap_others(const struct supervisor *k)
  */
 static void on_signal(struct supervisor *k, int number)
 {
-    if (number == SIGCHLD) {
+    if (number == SIGCHLD || number == SIGCONT) {
         reap_others(k);
     } else if (number == SIGUSR1) {
         k->restart = k->ready && k->records_fd >= 0 && notify_is_wanted();
@@ -375,7 +379,7 @@ static int set_limit(struct supervisor *k)
     k->until_boot_ns = deadline_boot_ns;
     if (deadline_boot_ns <= t || (k->stall != WATCHDOG_OK && deadline_boot_ns < earliest_boot_ns))
         k->until_boot_ns = earliest_boot_ns;
-    lost_signal_load(&k->holders, k->config->options, r);
+    lost_signal_load(&k->holders, r);
     records_close(r);
     return 0;
 }
@@ -401,7 +405,9 @@ static void kill_stalled(struct supervisor *k)
 static void check_progress(struct supervisor *k)
 {
     enum watchdog_verdict verdict = watchdog_check(&k->watchdog, now());
-    if (verdict == WATCHDOG_OK || k->records_fd < 0)
+    /* The supervisor itself may have stalled since it last read the heartbeats. */
+    if (verdict == WATCHDOG_OK || k->records_fd < 0 ||
+        poll(&(struct pollfd){k->link_fd, POLLIN, 0}, 1, 0) > 0)
         return;
     k->stall = verdict;
     kill_stalled(k);
@@ -428,7 +434,7 @@ static bool watch(struct supervisor *k)
                            {.fd = k->offer_fd, .events = POLLIN}};
     for (;;) {
         bool limited = k->until_boot_ns != 0 && !k->ready;
-        lost_signal_send_expired(&k->holders, now());
+        lost_signal_send_due(&k->holders);
         if (limited && time_left_ms(k) == 0)
             return false;
         if (poll(fds, 3, poll_timeout_ms(k, limited)) < 0 && errno != EINTR)
@@ -570,14 +576,14 @@ static void upgrade(struct supervisor *k)
 static int start_in_time(struct supervisor *k, int *ret_status)
 {
     /* The new daemon would otherwise find the same expired locks at the same moment. */
-    lost_signal_send_expired(&k->holders, now());
+    lost_signal_send_due(&k->holders);
     int r = start(k, ret_status);
     if (r < 0 && k->mounted)
         LOG_WARN("no daemon can be started for the mount: cannot create a process; retrying",
                  "error=%d", -r);
     while (r < 0 && k->mounted && now() < k->until_boot_ns) {
         (void)poll(NULL, 0, FORK_PAUSE_MS);
-        lost_signal_send_expired(&k->holders, now());
+        lost_signal_send_due(&k->holders);
         r = start(k, ret_status);
     }
     return r;
@@ -706,7 +712,17 @@ int supervisor_run(const struct supervisor_config *config)
         LOG_ERROR("cannot set up signal handling", "error=%d", -r);
         return EXIT_FAILED;
     }
-    signaled_share();
+    k.holders.options = config->options;
+    k.holders.journal = mmap(NULL, sizeof *k.holders.journal, PROT_READ | PROT_WRITE,
+                             MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (k.holders.journal == MAP_FAILED) {
+        LOG_ERROR("cannot allocate the memory that is shared with the daemon; raise the mount's "
+                  "memory limit",
+                  "error=%d", errno);
+        return EXIT_FAILED;
+    }
+    k.holders.journal->is_incomplete = k.fuse_fd >= 0;
+    lost_signal_clear(&k.holders);
     crash_context_share();
     if (k.fuse_fd < 0)
         begin_records(&k);

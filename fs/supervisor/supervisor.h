@@ -16,9 +16,9 @@
  * - Another program may take over the mount (mount_takeover.h).  The supervisor then idles until it
  *   is stopped, because a container runtime would restart it if it exited.
  * - A daemon that stops making progress is killed and replaced (watchdog.h).
- * - While no daemon is ready, the supervisor sends the `lost=` signal itself (lost_signal.h).
+ * - If no daemon is ready, or the daemon is late, the supervisor stops the jobs (lost_signal.h).
  *   During a live upgrade or a restart by systemd, a standby process does so (standby.h).
- * - If the supervisor dies, the daemon is killed.  That closes /dev/fuse and ends the mount.
+ * - If the supervisor dies, the mount ends.  With `lost=`, the daemon first stops the jobs.
  * - The supervisor gives up if no daemon is ready by the session's deadline.  The mount then ends
  *   before the cluster can grant its locks to other clients.
  * - It also gives up after SUPERVISOR_DEATHS_MAX consecutive early deaths, unless the daemons still
@@ -33,6 +33,7 @@
 #include "raftstore/base/records.h"
 
 #include <stdbool.h>
+#include <sys/types.h>
 
 #define SUPERVISOR_DEATHS_MAX 20u
 #define SUPERVISOR_YOUNG_MS   100u   /* A daemon that serves for less than this died early. */
@@ -46,6 +47,8 @@ struct daemon_link;
 /* The state that the supervisor passes to a new daemon. */
 struct inheritance {
     struct daemon_link *link;
+    pid_t supervisor;
+    struct job_journal *journal;
     /* The mount's saved state. If NULL, this daemon cannot be replaced when it dies. */
     struct records *records;
     int fuse_fd;   /* /dev/fuse; -1 if the daemon must mount first. */

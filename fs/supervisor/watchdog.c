@@ -47,14 +47,9 @@ static void schedule_check(struct watchdog *w, uint64_t now_boot_ns)
     w->check_boot_ns = now_boot_ns + interval_ns(w);
 }
 
-void watchdog_start(struct watchdog *w,
-                    pid_t pid,
-                    bool lost_signal_is_enabled,
-                    uint64_t ready_boot_ns,
-                    uint64_t now_boot_ns)
+void watchdog_start(struct watchdog *w, pid_t pid, uint64_t ready_boot_ns, uint64_t now_boot_ns)
 {
-    *w = (struct watchdog){
-        .pid = pid, .lost_signal_is_enabled = lost_signal_is_enabled, .restoring = true};
+    *w = (struct watchdog){.pid = pid, .restoring = true};
     if (ready_boot_ns != 0)
         w->timeout_ms = watchdog_timeout_ms(ready_boot_ns, now_boot_ns);
     schedule_check(w, now_boot_ns);
@@ -65,16 +60,12 @@ void watchdog_stop(struct watchdog *w)
     w->timeout_ms = 0;
 }
 
-void watchdog_heartbeat(struct watchdog *w,
-                        uint64_t timeout_ms,
-                        uint64_t deadline_boot_ns,
-                        uint64_t now_boot_ns)
+void watchdog_heartbeat(struct watchdog *w, uint64_t timeout_ms, uint64_t now_boot_ns)
 {
     if (w->restoring)
         w->restore_cpu_ms = sample_main_thread(w->pid).cpu_ms;
     w->restoring = false;
     w->timeout_ms = timeout_ms;
-    w->deadline_boot_ns = deadline_boot_ns;
     w->n_missed = 0;
     schedule_check(w, now_boot_ns);
 }
@@ -91,10 +82,7 @@ static enum watchdog_verdict check_runnable(const struct watchdog *w, uint64_t c
     if (used_ms >= (is_late ? WATCHDOG_CPU_LATE_MS : WATCHDOG_CPU_MIN_MS) &&
         used_ms >= w->restore_cpu_ms)
         return WATCHDOG_STUCK;
-    /* Replace a CPU-starved daemon early enough that the next daemon has two check intervals to
-     * start and to renew the locks. */
-    bool is_last_chance = w->check_boot_ns + interval_ns(w) >= w->deadline_boot_ns;
-    return w->lost_signal_is_enabled && is_last_chance ? WATCHDOG_STARVED : WATCHDOG_OK;
+    return WATCHDOG_OK;
 }
 
 enum watchdog_verdict watchdog_check(struct watchdog *w, uint64_t now_boot_ns)
@@ -103,6 +91,8 @@ enum watchdog_verdict watchdog_check(struct watchdog *w, uint64_t now_boot_ns)
         return WATCHDOG_OK;
     schedule_check(w, now_boot_ns);
     struct thread_sample sample = sample_main_thread(w->pid);
+    bool was_runnable = w->was_runnable; /* One sample can hit a brief wait, as for a page fault. */
+    w->was_runnable = sample.state == 'R';
     if (w->n_missed++ == 0)
         w->missed_cpu_ms = sample.cpu_ms;
     if (w->n_missed < WATCHDOG_CHECKS)
@@ -111,14 +101,12 @@ enum watchdog_verdict watchdog_check(struct watchdog *w, uint64_t now_boot_ns)
         return WATCHDOG_STOPPED;
     if (w->restoring)
         return WATCHDOG_OK;
-    return sample.state == 'R' ? check_runnable(w, sample.cpu_ms) : WATCHDOG_STUCK;
+    return w->was_runnable || was_runnable ? check_runnable(w, sample.cpu_ms) : WATCHDOG_STUCK;
 }
 
 const char *watchdog_verdict_name(enum watchdog_verdict verdict)
 {
-    static const char *const names[] = {[WATCHDOG_OK] = "ok",
-                                        [WATCHDOG_STOPPED] = "stopped",
-                                        [WATCHDOG_STUCK] = "stuck",
-                                        [WATCHDOG_STARVED] = "starved"};
+    static const char *const names[] = {
+        [WATCHDOG_OK] = "ok", [WATCHDOG_STOPPED] = "stopped", [WATCHDOG_STUCK] = "stuck"};
     return names[verdict];
 }

@@ -1,7 +1,7 @@
 /* The supervisor's check that its daemon makes progress.
  *
- * Each heartbeat (fs/daemon/heartbeat.h) carries the earliest deadline that depends on the daemon,
- * and a timeout of half the time until then.  The watchdog divides the timeout into WATCHDOG_CHECKS
+ * Each heartbeat (fs/daemon/heartbeat.h) carries a timeout of half the time until the earliest
+ * deadline that depends on the daemon.  The watchdog divides the timeout into WATCHDOG_CHECKS
  * intervals and counts intervals, not elapsed time.  A suspend, or a freeze that includes the
  * supervisor, therefore costs the daemon at most one interval.
  *
@@ -10,10 +10,9 @@
  * | state                           | verdict                                                    |
  * |---------------------------------|------------------------------------------------------------|
  * | stopped by a signal or debugger | replace it                                                 |
- * | blocked                         | replace it                                                 |
+ * | blocked at two checks in a row  | replace it                                                 |
  * | running, with CPU time used     | replace it once it has used more than a restart would cost |
- * | waiting for a CPU               | keep it, since a successor would be no faster; but replace |
- * |                                 | it before the deadline if holders expect a `lost=` signal  |
+ * | waiting for a CPU               | keep it, since a successor would be no faster              |
  *
  * A daemon that is still restoring the mount's state sends no heartbeats.  It is replaced only if
  * it is stopped; the supervisor's time limit covers the other cases. */
@@ -34,16 +33,14 @@
 #define WATCHDOG_LATE_MS     2500u
 #define WATCHDOG_CPU_LATE_MS 50u
 
-enum watchdog_verdict { WATCHDOG_OK, WATCHDOG_STOPPED, WATCHDOG_STUCK, WATCHDOG_STARVED };
+enum watchdog_verdict { WATCHDOG_OK, WATCHDOG_STOPPED, WATCHDOG_STUCK };
 
 struct watchdog {
     pid_t pid;
-    bool lost_signal_is_enabled;
     /* The daemon is still restoring its state: no heartbeat has arrived yet. */
     bool restoring;
-    uint64_t timeout_ms; /* Time allowed between heartbeats; 0 disables the watchdog. */
-    /* The daemon's earliest session or lease deadline, from its last heartbeat. */
-    uint64_t deadline_boot_ns;
+    uint64_t timeout_ms;    /* Time allowed between heartbeats; 0 disables the watchdog. */
+    bool was_runnable;      /* At the last check. */
     uint64_t check_boot_ns; /* When the next check is due. */
     unsigned n_missed;      /* Checks since the last heartbeat. */
     uint64_t missed_cpu_ms; /* The daemon's CPU time at the first missed heartbeat. */
@@ -58,17 +55,10 @@ uint64_t watchdog_timeout_ms(uint64_t deadline_boot_ns, uint64_t now_boot_ns);
 /* Watch a new daemon, a child of the caller.
  *
  * @ready_boot_ns: when it must be ready; 0: unlimited. */
-void watchdog_start(struct watchdog *w,
-                    pid_t pid,
-                    bool lost_signal_is_enabled,
-                    uint64_t ready_boot_ns,
-                    uint64_t now_boot_ns);
+void watchdog_start(struct watchdog *w, pid_t pid, uint64_t ready_boot_ns, uint64_t now_boot_ns);
 void watchdog_stop(struct watchdog *w);
 
-void watchdog_heartbeat(struct watchdog *w,
-                        uint64_t timeout_ms,
-                        uint64_t deadline_boot_ns,
-                        uint64_t now_boot_ns);
+void watchdog_heartbeat(struct watchdog *w, uint64_t timeout_ms, uint64_t now_boot_ns);
 
 /* Return when watchdog_check() must next be called, or UINT64_MAX for never. */
 uint64_t watchdog_due_boot_ns(const struct watchdog *w);

@@ -4,6 +4,7 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/base/proc.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/kcmp.h>
@@ -70,21 +71,26 @@ static uint32_t living_thread(uint32_t pid)
     return thread;
 }
 
-static void read_all(struct descriptors *d)
+bool descriptors_read(struct descriptors *d, long *budget)
 {
-    struct id_list numbers = {0};
-    d->thread = living_thread(d->pid);
-    bool is_denied = process_list_entries(d->thread, "fdinfo", SIZE_MAX, &numbers) == -EACCES;
-    d->list = xcalloc(numbers.n + 1, sizeof d->list[0]);
-    for (size_t i = 0; i < numbers.n; i++) {
-        int r = read_descriptor(d->thread, numbers.ids[i], &d->list[d->n]);
-        d->n += r == 0;
-        is_denied |= r == -EACCES;
+    if (d->is_read)
+        return true;
+    if (d->list == NULL) {
+        d->thread = living_thread(d->pid);
+        d->is_hidden = process_list_entries(d->thread, "fdinfo", SIZE_MAX, &d->unread) == -EACCES;
+        d->list = xcalloc(d->unread.n + 1, sizeof d->list[0]);
     }
-    free(numbers.ids);
+    for (; d->unread.n > 0; --*budget) {
+        if (*budget <= 0)
+            return false;
+        int r = read_descriptor(d->thread, d->unread.ids[--d->unread.n], &d->list[d->n]);
+        d->n += r == 0;
+        d->is_hidden |= r == -EACCES;
+    }
     qsort(d->list, d->n, sizeof d->list[0], compare);
-    d->is_hidden = is_denied && d->n == 0 && process_state(d->thread) != 'Z';
+    d->is_hidden = d->is_hidden && d->n == 0 && process_state(d->thread) != 'Z';
     d->is_read = true;
+    return true;
 }
 
 /* Return true if the process sees `mount_id` as another file system, such as a second mount of the
@@ -106,8 +112,7 @@ static bool is_other_mount(uint32_t pid, uint32_t mount_id, uint64_t device)
 static struct id_list find(struct descriptors *d, const struct file_identity *file)
 {
     struct id_list found = {0};
-    if (!d->is_read)
-        read_all(d);
+    assert(d->is_read);
     for (unsigned i = 0; i < FILE_IDENTITY_INOS && found.n == 0; i++) {
         const struct descriptor key = {.ino = file->inos[i]};
         const struct descriptor *at = bsearch(&key, d->list, d->n, sizeof key, compare);

@@ -15,7 +15,7 @@ struct file_identity {
     uint64_t inos[FILE_IDENTITY_INOS];
 };
 
-/* The descriptors of one process, which are read at the first use.  Set `pid`, and zero the rest. */
+/* The descriptors of one process.  Set `pid`, and zero the rest. */
 struct descriptors {
     uint32_t pid;
     uint32_t thread; /* A living thread, through which they were read. */
@@ -23,7 +23,12 @@ struct descriptors {
     bool is_hidden;          /* The daemon may not inspect the process. */
     struct descriptor *list; /* Sorted by inode number.  The owner frees it. */
     size_t n;
+    struct id_list unread; /* The owner frees its `ids`. */
 };
+
+/* Read up to `*budget` more descriptors, and reduce that.  Return: true if all are read, which the
+ * functions below require. */
+bool descriptors_read(struct descriptors *d, long *budget);
 
 /* Return false if the process is known not to have `file` open. */
 bool descriptors_may_have(struct descriptors *d, const struct file_identity *file);

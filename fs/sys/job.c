@@ -1,22 +1,16 @@
 #include "fs/sys/job.h"
 
-#include "fs/sys/signaled.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
-#include "raftstore/base/log.h"
 #include "raftstore/base/proc.h"
 
 #include <errno.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <uthash.h>
 
-/* Members are collected before any is signaled, because a signaled process may close its descriptors,
- * orphan its children, or start commands that clean up.  In an urgent search, these limits bound the delay. */
-#define DESCRIPTORS_MAX 8192u
-#define THREADS_MAX     2048u
-#define FEW_THREADS     64u /* The children of this many threads can be listed at no notable cost. */
-#define ROUNDS_MAX      16u /* Searches for children that were forked just before a signal. */
+#define PROCESS_READS 8 /* The cost of examining a process, without its threads and descriptors. */
+#define LONG_TURNS    16u
+#define LONG_THREADS  2048u
 
 /* What a process's parent implies for its membership. */
 enum descent {
@@ -29,29 +23,12 @@ struct job_process {
     struct descriptors descriptors; /* Its `pid` is the hash key. */
     struct process_id id;           /* Set if the process is known to have run during the search. */
     struct id_list children;
-    bool is_listed;  /* `children` is valid. */
-    bool is_visited; /* visit() has been called. */
-    bool is_permitted;
-    bool is_tracked;
-    uint32_t tracked_name; /* lock_job_name() at the latest call of job_search.track. */
+    bool is_listed; /* `children` is valid. */
     /* The remaining fields belong to the job for which job_search.n_jobs is `last_job`. */
     uint64_t last_job;
     enum descent descent;
-    bool is_queued, is_examined, is_member, is_recorded;
+    bool is_queued, is_examined, is_member;
     UT_hash_handle hh;
-};
-
-/* The search for one job. */
-struct job_walk {
-    struct job_search *search;
-    const struct lock_job *job;
-    struct job_origin origin;
-    struct job_process *holder; /* May be NULL. */
-    struct id_list queue;       /* Candidates. */
-    struct id_list members;
-    size_t n_examined, n_visited; /* Progress in those lists. */
-    size_t n_descriptors;         /* An upper bound of the descriptors that were read. */
-    bool has_permitted;           /* The user may signal one of the members. */
 };
 
 static struct job_process *process_at(struct job_search *s, uint32_t pid)
@@ -66,7 +43,7 @@ static struct job_process *process_at(struct job_search *s, uint32_t pid)
     if (p->last_job != s->n_jobs) {
         p->last_job = s->n_jobs;
         p->descent = DESCENT_OTHER;
-        p->is_queued = p->is_examined = p->is_member = p->is_recorded = false;
+        p->is_queued = p->is_examined = p->is_member = false;
     }
     return p;
 }
@@ -80,215 +57,173 @@ static struct job_process *find_running(struct job_search *s, struct process_id 
     return p;
 }
 
-static void enqueue(struct job_walk *w, uint32_t pid, enum descent descent)
+static void enqueue(struct job_search *s, uint32_t pid, enum descent descent)
 {
-    struct job_process *p = process_at(w->search, pid);
+    struct job_process *p = process_at(s, pid);
     if (p->is_queued && p->descent >= descent)
         return;
     p->is_queued = true;
     p->descent = descent;
-    id_list_add(&w->queue, pid);
+    id_list_add(&s->queue, pid);
 }
 
-static void queue_children(struct job_walk *w, struct job_process *p)
+/* Return: false if the call must be repeated, so that the caller first learns of a long search. */
+static bool queue_children(struct job_search *s, struct job_process *p)
 {
-    if (!p->is_member && w->job->heirs == NULL)
-        return;
-    if (!p->is_listed)
+    if (!p->is_member && s->job->heirs == NULL)
+        return true;
+    if (!p->is_listed) {
+        size_t n_threads = process_count_threads(p->descriptors.pid);
+        s->budget -= (long)n_threads;
+        if (n_threads > LONG_THREADS && !s->is_long) {
+            s->is_long = true;
+            return false;
+        }
         (void)process_list_children(p->descriptors.pid, SIZE_MAX, &p->children);
+    }
     p->is_listed = true;
     for (size_t i = 0; i < p->children.n; i++)
-        enqueue(w, p->children.ids[i],
+        enqueue(s, p->children.ids[i],
                 !p->is_member               ? DESCENT_OTHER
                 : p->descent == DESCENT_NEW ? DESCENT_NEW
                                             : DESCENT_MEMBER);
+    return true;
 }
 
-static void visit(struct job_walk *w, struct job_process *p)
+static void add_member(struct job_search *s, struct job_process *p)
 {
-    const struct job_search *s = w->search;
-    uint32_t pid = p->id.pid;
-    p->is_visited = true;
-    if (s->visit == NULL)
-        return;
-    int r = process_signal(p->id, w->job->uid, 0);
-    p->is_permitted = r != -EPERM && r != -EACCES && r != -ESRCH;
-    if (r == -ESRCH)
-        return;
-    if (!p->is_permitted && s->signal != 0 && (s->signal != SIGKILL || !signaled_has(p->id)))
-        LOG_WARN("not signaling a process about a lost lock: it belongs to another user, or /proc "
-                 "hides it",
-                 "pid=%u holder_uid=%u", pid, w->job->uid);
-    if (s->signal != 0)
-        signaled_add(p->id);
-    if (!p->is_permitted)
-        return;
-    /* The process has kept running since its children were listed, and the signal may orphan them. */
-    bool lists_again = s->signal != 0 && p->is_listed && process_count_threads(pid) <= FEW_THREADS;
-    if (lists_again)
-        (void)process_list_children(pid, SIZE_MAX, &p->children);
-    s->visit(s->arg, p->id, w->job->uid);
-    if (s->signal == SIGKILL || s->signal == SIGSTOP)
-        (void)process_list_children(pid, lists_again ? FEW_THREADS : 0, &p->children);
-}
-
-/* SIGSTOP orphans no process, and its job may continue with the same lock. */
-static void record_members(struct job_walk *w)
-{
-    if (w->job->token == 0 || w->search->signal == 0 || w->search->signal == SIGSTOP)
-        return;
-    for (size_t i = w->n_visited; i < w->members.n; i++) {
-        struct job_process *p = process_at(w->search, w->members.ids[i]);
-        if (!p->is_recorded)
-            signaled_add_member(w->job->token, lock_job_name(w->job), p->id);
-        p->is_recorded = true;
-    }
-}
-
-static void visit_members(struct job_walk *w)
-{
-    const struct job_search *s = w->search;
-    record_members(w);
-    /* The holder comes first, or it could react to the death of a child by starting the next one. */
-    if (w->holder != NULL && !w->holder->is_visited)
-        visit(w, w->holder);
-    while (w->n_visited < w->members.n) {
-        struct job_process *p = process_at(w->search, w->members.ids[w->n_visited++]);
-        if (!p->is_visited)
-            visit(w, p);
-        w->has_permitted |= p->is_permitted;
-        if (s->track != NULL && (!p->is_tracked || p->tracked_name != lock_job_name(w->job)))
-            s->track(s->arg, p->id, w->job);
-        p->is_tracked = true;
-        p->tracked_name = lock_job_name(w->job);
-    }
-}
-
-static void add(struct job_walk *w, struct job_process *p, bool is_member)
-{
-    if (is_member && p->id.pid == 0)
+    if (p->id.pid == 0)
         p->id = process_seen_now(p->descriptors.pid);
-    if (is_member && !p->is_member)
-        id_list_add(&w->members, p->id.pid);
-    p->is_member |= is_member;
-    p->is_examined = true;
-    if (w->search->is_urgent && !p->is_listed &&
-        process_count_threads(p->descriptors.pid) > THREADS_MAX)
-        visit_members(w);
-    queue_children(w, p);
+    id_list_add(&s->members, p->id.pid);
+    p->is_member = true;
 }
 
-static struct descriptors *descriptors_of(struct job_walk *w, struct job_process *p)
+/* Add a member that the lock itself names.  @p: may be NULL. */
+static void add_root(struct job_search *s, struct job_process *p, bool is_holder)
 {
-    if (w->search->is_urgent && !p->descriptors.is_read)
-        w->n_descriptors += process_descriptor_slots(p->descriptors.pid);
-    if (w->n_descriptors > DESCRIPTORS_MAX)
-        visit_members(w);
-    return &p->descriptors;
+    if (p == NULL || p->is_member)
+        return;
+    add_member(s, p);
+    id_list_add(&s->queue, p->id.pid);
+    if (is_holder) { /* It could otherwise react to the death of a child by starting the next one. */
+        memmove(s->members.ids + 1, s->members.ids, (s->members.n - 1) * sizeof s->holder);
+        s->holder = s->members.ids[0] = p->id.pid;
+    }
 }
 
-static bool has_descriptor(struct job_walk *w, struct job_process *p, struct job_process *sharer)
+/* The result is valid only if some of the budget remains.  @sharer: a PID, or 0. */
+static bool has_descriptor(struct job_search *s, struct job_process *p, uint32_t sharer)
 {
-    const struct lock_job *job = w->job;
-    if (job->heirs == NULL || !descriptors_may_have(descriptors_of(w, p), &job->file))
+    const struct lock_job *job = s->job;
+    if (job->heirs == NULL || !descriptors_read(&p->descriptors, &s->budget) ||
+        !descriptors_may_have(&p->descriptors, &job->file))
         return false;
-    return !job->has_other_opens || sharer == NULL ||
-           !descriptors_differ(&p->descriptors, descriptors_of(w, sharer), &job->file);
+    if (!job->has_other_opens || sharer == 0)
+        return true;
+    struct descriptors *other = &process_at(s, sharer)->descriptors;
+    return descriptors_read(other, &s->budget) &&
+           !descriptors_differ(&p->descriptors, other, &job->file);
 }
 
-static bool is_successor(const struct lock_job *job, uint32_t pid, struct job_search *s)
+static bool is_successor(struct job_search *s, uint32_t pid)
 {
-    for (unsigned i = 0; i < job->n_successors; i++) {
-        if (job->successors[i].pid == pid)
-            return find_running(s, job->successors[i]) != NULL;
+    for (unsigned i = 0; i < s->job->n_successors; i++) {
+        if (s->job->successors[i].pid == pid)
+            return find_running(s, s->job->successors[i]) != NULL;
     }
     return false;
 }
 
-static void examine(struct job_walk *w, struct job_process *p)
+/* Return: false if the call must be repeated in the next turn. */
+static bool examine(struct job_search *s, struct job_process *p)
 {
-    if (p->is_member || is_successor(w->job, p->descriptors.pid, w->search))
-        return;
+    if (p->is_member)
+        return queue_children(s, p);
+    if (is_successor(s, p->descriptors.pid))
+        return true;
     /* The descriptors come first, because the start time is unknown during an exec. */
     bool is_member =
-        p->descent == DESCENT_NEW || (!p->is_examined && has_descriptor(w, p, w->holder));
+        p->descent == DESCENT_NEW || (!p->is_examined && has_descriptor(s, p, s->holder));
+    if (s->budget <= 0)
+        return false;
     if (!is_member && p->descent == DESCENT_MEMBER &&
-        process_started_since(p->descriptors.pid, w->origin)) {
+        process_started_since(p->descriptors.pid, lock_job_origin(s->job))) {
         is_member = true;
         p->descent = DESCENT_NEW;
     }
-    if (is_member || !p->is_examined)
-        add(w, p, is_member);
+    p->is_examined = true;
+    if (is_member)
+        add_member(s, p);
+    return queue_children(s, p);
 }
 
-static void examine_queue(struct job_walk *w)
+static bool examine_queue(struct job_search *s)
 {
-    while (w->n_examined < w->queue.n)
-        examine(w, process_at(w->search, w->queue.ids[w->n_examined++]));
-}
-
-/* An ancestor in another session is a service such as cron(8) or sshd(8). */
-static bool is_in_session(const struct lock_job *job, unsigned index)
-{
-    struct process_id ancestor = job->successors[index];
-    if (index < job->origin.n_in_session)
-        return true;
-    uint32_t session = process_job_of(ancestor).session;
-    return job->origin.ticks != 0 ? session == job->origin.session : session != ancestor.pid;
+    for (; s->n_examined < s->queue.n; s->n_examined++) {
+        if (s->budget <= 0 || !examine(s, process_at(s, s->queue.ids[s->n_examined])))
+            return false;
+        s->budget -= PROCESS_READS;
+    }
+    return true;
 }
 
 /* Return the ancestor that holds the lock of an exited process, or NULL.  The members are the heirs. */
-static struct job_process *find_ancestor(struct job_walk *w)
+static struct job_process *find_ancestor(struct job_search *s)
 {
-    const struct lock_job *job = w->job;
-    if (job->n_successors == 0 || (job->is_lease && w->members.n > 0))
-        return NULL;
-    for (unsigned i = 1; i < job->n_successors && !signaled_has(job->successors[i - 1]); i++) {
-        struct job_process *p = find_running(w->search, job->successors[i]);
+    const struct lock_job *job = s->job;
+    bool is_lease = job->n_holders > 0;
+    for (unsigned i = 1; i < s->n_eligible && !(is_lease && s->members.n > 0); i++) {
+        struct job_process *p = find_running(s, job->successors[i]);
         if (p == NULL)
             continue;
-        bool holds = w->members.n == 0 && has_descriptor(w, p, NULL);
-        for (size_t k = 0; !holds && k < w->members.n; k++)
-            holds = has_descriptor(w, p, process_at(w->search, w->members.ids[k]));
-        /* Hidden descriptors are no evidence against a service. */
-        if (holds && !p->descriptors.is_hidden)
+        bool holds = s->members.n == 0 && has_descriptor(s, p, 0);
+        for (size_t k = 0; !holds && k < s->members.n; k++)
+            holds = has_descriptor(s, p, s->members.ids[k]);
+        if (i < job->n_holders || (holds && !p->descriptors.is_hidden))
             return p;
-        if (holds || job->is_lease || job->heirs == NULL)
-            return is_in_session(job, i) ? p : NULL;
+        /* Hidden descriptors are no evidence against a service such as cron(8) or sshd(8). */
+        if (holds || is_lease)
+            return !is_lease && process_job_of(p->id).session == job->origin.session ? p : NULL;
     }
     return NULL;
 }
 
-static void add_recorded(struct job_walk *w)
+void job_search_begin(struct job_search *s, const struct lock_job *job, unsigned n_eligible)
 {
-    struct process_id id;
-    for (size_t at = 0;
-         (id = signaled_next_member(w->job->token, lock_job_name(w->job), &at)).pid != 0;) {
-        struct job_process *p = find_running(w->search, id);
-        if (p == NULL)
-            continue;
-        p->is_recorded = true;
-        if (!p->is_member)
-            add(w, p, true);
-    }
+    s->job = job;
+    s->n_jobs++;
+    s->n_eligible = n_eligible;
+    s->members.n = s->queue.n = s->n_examined = 0;
+    s->holder = s->n_turns = 0;
+    s->is_long = false;
+    s->budget -= PROCESS_READS;
+    if (job->n_successors > 0)
+        add_root(s, find_running(s, job->successors[0]), true);
 }
 
-static void collect(struct job_walk *w)
+bool job_search_continue(struct job_search *s)
 {
-    const struct lock_job *job = w->job;
-    w->holder = job->n_successors > 0 ? find_running(w->search, job->successors[0]) : NULL;
-    if (w->holder != NULL)
-        add(w, w->holder, true);
-    for (size_t i = 0; job->heirs != NULL && i < job->heirs->pids.n; i++)
-        enqueue(w, job->heirs->pids.ids[i], DESCENT_OTHER);
-    examine_queue(w);
-    if (w->holder == NULL && (w->holder = find_ancestor(w)) != NULL)
-        add(w, w->holder, true);
-    struct job_process *keeper = find_running(w->search, job->keeper);
-    if (keeper != NULL && !is_successor(job, job->keeper.pid, w->search))
-        add(w, keeper, true);
-    add_recorded(w);
-    examine_queue(w);
+    const struct lock_job *job = s->job;
+    s->is_long |= ++s->n_turns > LONG_TURNS;
+    for (size_t i = 0; job->heirs != NULL && i < job->heirs->n; i++)
+        enqueue(s, job->heirs->ids[i], DESCENT_OTHER);
+    if (!examine_queue(s))
+        return false;
+    struct job_process *ancestor = s->holder == 0 ? find_ancestor(s) : NULL;
+    if (s->budget <= 0)
+        return false;
+    add_root(s, ancestor, true);
+    if (!is_successor(s, job->keeper.pid))
+        add_root(s, find_running(s, job->keeper), false);
+    return examine_queue(s);
+}
+
+struct process_id
+job_search_member(struct job_search *s, size_t index, struct job_origin *ret_since)
+{
+    const struct job_process *p = process_at(s, s->members.ids[index]);
+    *ret_since = p->descent == DESCENT_NEW ? (struct job_origin){0} : lock_job_origin(s->job);
+    return p->id;
 }
 
 static int compare_ids(const void *a, const void *b)
@@ -310,66 +245,31 @@ static void compact(struct id_list *l)
     l->n = n;
 }
 
-/* Let a later search find the members, and none of their ancestors, from the heirs alone. */
-static void update_heirs(const struct job_walk *w, struct id_list *heirs)
-{
-    size_t n = 0;
-    for (size_t i = 0; i < heirs->n; i++) {
-        if (!is_successor(w->job, heirs->ids[i], w->search))
-            heirs->ids[n++] = heirs->ids[i];
-    }
-    heirs->n = n;
-    for (size_t i = 0; i < w->members.n; i++)
-        id_list_add(heirs, w->members.ids[i]);
-    compact(heirs);
-}
-
-bool job_search_add(struct job_search *s, const struct lock_job *job)
-{
-    struct job_walk w = {.search = s, .job = job, .origin = job->origin};
-    if (w.origin.ticks == 0) /* The request cannot be older than the process that made it. */
-        w.origin.ticks = job->n_successors > 0 ? job->successors[0].start : UINT64_MAX;
-    s->n_jobs++;
-    collect(&w);
-    for (size_t round = 0, i = 0; round < ROUNDS_MAX && i < w.members.n; round++) {
-        visit_members(&w);
-        for (; i < w.members.n; i++)
-            queue_children(&w, process_at(s, w.members.ids[i]));
-        examine_queue(&w);
-    }
-    visit_members(&w);
-    /* The heirs stand for their exited parent, whose other locks must not pass to its ancestors. */
-    if (s->signal != 0 && w.has_permitted && w.holder == NULL && job->n_successors > 0)
-        signaled_add(job->successors[0]);
-    if (job->heirs != NULL)
-        update_heirs(&w, &job->heirs->pids);
-    free(w.queue.ids);
-    free(w.members.ids);
-    return w.has_permitted;
-}
-
-void job_search_end(struct job_search *s)
+void job_search_clear(struct job_search *s)
 {
     struct job_process *p = s->processes, *next;
     HASH_CLEAR(hh, s->processes);
     for (; p != NULL; p = next) {
         next = p->hh.next;
         free(p->descriptors.list);
+        free(p->descriptors.unread.ids);
         free(p->children.ids);
         free(p);
     }
+    free(s->queue.ids);
+    free(s->members.ids);
+    *s = (struct job_search){.budget = s->budget};
 }
 
-bool job_note_close(struct heirs *heirs, uint32_t tid, bool is_thorough)
+bool job_note_close(struct id_list *heirs, uint32_t tid, bool is_thorough)
 {
-    size_t n = heirs->pids.n;
-    if (tid == 0)
-        return false;
-    (void)process_list_children(tid, is_thorough ? FEW_THREADS : 0, &heirs->pids);
-    if (heirs->pids.n == n)
+    size_t n = heirs->n;
+    if (tid != 0)
+        (void)process_list_children(tid, is_thorough ? JOB_FEW_THREADS : 0, heirs);
+    if (heirs->n == n)
         return false;
     if (n > 0)
-        compact(&heirs->pids);
+        compact(heirs);
     return true;
 }
 

@@ -2,9 +2,8 @@
  * and the children that any member has started since the lock was requested.
  *
  * The holder is the process that acquired the lock.  After that process has exited, it is the nearest
- * ancestor that has the descriptor, as with `exec 9>FILE; flock 9`.  A lease whose descriptor is closed
- * passes to the nearest living ancestor, if that is in the same session.  Nothing passes from a process
- * that the mount has signaled.
+ * ancestor that has the descriptor, as with `exec 9>FILE; flock 9`.  A lease also passes from a helper
+ * to its parent (fs/lease/lease_job.h).
  *
  * A process that closes the descriptor, or exits, waits for the reply to FLUSH while it still has its
  * children.  The mount then records them as heirs, so every process that has inherited the descriptor
@@ -16,55 +15,67 @@
 #include "fs/sys/descriptors.h"
 #include "fs/sys/process.h"
 
-/* The processes through which the users of a descriptor can be found. */
-struct heirs {
-    struct id_list pids;
-};
+#define JOB_FEW_THREADS                                                                            \
+    64u /* The children of this many threads can be listed at no notable cost. */
 
 struct lock_job {
-    uint64_t token; /* The lock's fencing token, or 0 if the members need not be recorded. */
+    uint64_t token;  /* The lock's fencing token. */
+    uint64_t handle; /* The number of the locked descriptor, or 0. */
     struct job_origin origin;
     uint32_t uid;                        /* The user who acquired the lock. */
     const struct process_id *successors; /* The acquiring process, then its ancestors. */
     unsigned n_successors;
-    struct process_id keeper; /* The process for which a lease is renewed, or {0, 0}. */
-    bool is_lease;
-    struct heirs *heirs; /* NULL if the descriptor is closed.  A search adds the members. */
+    /* For a lease: how many of those can hold it without the descriptor.  0 for other locks. */
+    unsigned n_holders;
+    struct process_id keeper;    /* The process for which a lease is renewed, or {0, 0}. */
+    const struct id_list *heirs; /* NULL if the descriptor is closed. */
     struct file_identity file;
     bool has_other_opens; /* The file may also be open through other descriptors. */
 };
 
-/* Return the PID of the acquiring process, which names the job, or 0. */
-static inline uint32_t lock_job_name(const struct lock_job *job)
+/* Return when the lock was requested.  If that is unknown, it was after the start of its process. */
+static inline struct job_origin lock_job_origin(const struct lock_job *job)
 {
-    return job->n_successors > 0 ? job->successors[0].pid : 0;
+    struct job_origin origin = job->origin;
+    if (origin.ticks == 0)
+        origin.ticks = job->n_successors > 0 ? job->successors[0].start : UINT64_MAX;
+    return origin;
 }
 
-/* A search for the members of any number of jobs, which reads and visits each process once. */
+/* A search for the members of one job after another, which reads each process once.  Initially zero. */
 struct job_search {
-    int signal; /* The signal that `visit` sends, or 0. */
-    /* No grace period delays the next grant, so a huge job is signaled while it is still searched. */
-    bool is_urgent;
-    /* Called once for each member that the lock's user may signal.  May be NULL. */
-    void (*visit)(void *arg, struct process_id member, uint32_t uid);
-    /* Called for all members, and again if one also belongs to a job with another name.  May be NULL. */
-    void (*track)(void *arg, struct process_id member, const struct lock_job *job);
-    void *arg;
+    long budget; /* The reads of /proc that remain in this turn.  The caller sets it. */
+    const struct lock_job *job; /* The caller may add heirs between the turns. */
+    uint32_t holder;            /* A PID, or 0. */
+    struct id_list members;     /* Those found so far.  The holder is the first. */
+    bool is_long;               /* The job has thousands of threads, processes or descriptors. */
 
-    /* Private, and initially zero. */
+    /* Private. */
     struct job_process *processes;
+    struct id_list queue; /* Candidates. */
+    size_t n_examined;    /* Progress in `queue`. */
+    unsigned n_eligible, n_turns;
     uint64_t n_jobs;
 };
 
-/* Visit the members of a job.  Return: false if it has none that its user may signal. */
-bool job_search_add(struct job_search *s, const struct lock_job *job);
-void job_search_end(struct job_search *s);
+/* @n_eligible: how many of the successors can be the holder. */
+void job_search_begin(struct job_search *s, const struct lock_job *job, unsigned n_eligible);
+
+/* Return: false if the budget was spent before all members were found. */
+bool job_search_continue(struct job_search *s);
+
+/* Return a member.  @ret_since: receives the origin, or zeros if all its children are members. */
+struct process_id
+job_search_member(struct job_search *s, size_t index, struct job_origin *ret_since);
+
+/* Forget the job, and all that was read. */
+void job_search_clear(struct job_search *s);
 
 /* Add the children of the process whose thread `tid` is closing a descriptor to its heirs.
  *
  * @is_thorough: include the children of the process's other threads.
  * Return: true if `heirs` has changed. */
-bool job_note_close(struct heirs *heirs, uint32_t tid, bool is_thorough);
+bool job_note_close(struct id_list *heirs, uint32_t tid, bool is_thorough);
 
 /* Return a number that changes whenever a process is created, or 0 if the kernel does not tell. */
 uint64_t job_fork_stamp(void);

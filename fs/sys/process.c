@@ -46,6 +46,7 @@ struct process_entry {
     /* The parent process; its start time is 0 until read. Changes only when the parent exits. */
     struct process_id parent;
     uint32_t session;     /* Session ID. */
+    bool has_terminal;    /* The session has a controlling terminal. */
     bool reaper;          /* The process has the name of a known subreaper, which adopts orphans. */
     bool init;            /* PID 1 of a PID namespace, such as a container's. */
     int pidfd;            /* Readable after the exit.  Negative: the errno of pidfd_open(2). */
@@ -157,9 +158,10 @@ static int read_proc(uint32_t pid, const char *name, char *out, size_t size)
 
 /* The fields of /proc/PID/stat that the mount uses. */
 struct stat_line {
-    char state;        /* State of the main thread; 'Z' if it has exited. */
-    uint32_t parent;   /* PID of the parent. */
-    uint32_t session;  /* Session ID. */
+    char state;       /* State of the main thread; 'Z' if it has exited. */
+    uint32_t parent;  /* PID of the parent. */
+    uint32_t session; /* Session ID. */
+    bool has_terminal;
     uint64_t start;    /* Start time in clock ticks since boot. */
     int n_threads;     /* num_threads, which includes a main thread that has exited. */
     int exit_code;     /* exit_code: the wait status of a zombie. */
@@ -176,6 +178,7 @@ static int read_stat(uint32_t pid, struct stat_line *ret)
     *ret = (struct stat_line){.state = proc_stat_field(text, PROC_STAT_STATE)[0],
                               .parent = (uint32_t)proc_stat_number(text, PROC_STAT_PARENT),
                               .session = (uint32_t)proc_stat_number(text, PROC_STAT_SESSION),
+                              .has_terminal = proc_stat_number(text, PROC_STAT_TERMINAL) != 0,
                               .start = proc_stat_number(text, PROC_STAT_START_TICKS),
                               .n_threads = (int)proc_stat_number(text, PROC_STAT_THREADS),
                               .exit_code = (int)proc_stat_number(text, PROC_STAT_EXIT_CODE)};
@@ -293,6 +296,7 @@ static int process_read(struct process_table *t, uint32_t pid, struct process_en
     p->id = (struct process_id){pid, s.start};
     p->parent.pid = s.parent;
     p->session = s.session;
+    p->has_terminal = s.has_terminal;
     p->reaper = is_reaper(s.name);
     memcpy(p->name, s.name, sizeof p->name);
     p->named_ns = p->renamed_ns = clock_mono_ns(clock_system());
@@ -532,6 +536,12 @@ bool process_alive(struct process_table *t, struct process_id id)
 {
     struct process_entry *p;
     return process_find(t, id, &p) != -ESRCH;
+}
+
+bool process_has_terminal(struct process_table *t, struct process_id id)
+{
+    struct process_entry *p = process_cached(t, id);
+    return (p != NULL || process_find(t, id, &p) == 0) && p->has_terminal;
 }
 
 int process_entry_get(struct process_table *t, struct process_id id, struct process_entry **ret)

@@ -56,8 +56,7 @@ struct job_origin {
     uint64_t ticks; /* Clock ticks since boot, as in the start time of a process. */
     uint32_t
         last_pid; /* The newest PID then, which orders the starts within a tick; 0 if unknown. */
-    uint32_t session;      /* Session ID of the requesting process. */
-    uint32_t n_in_session; /* For a lease: how many of its first successors were in that session. */
+    uint32_t session; /* Session ID of the requesting process. */
 };
 
 /* Return the origin of a request that the process or thread `pid` makes now.  `pid` may be 0. */
@@ -131,6 +130,8 @@ bool process_is_cached(const struct process_table *t, uint32_t pid);
 
 /* Return false only if the process is known to have exited.  A zombie counts as exited. */
 bool process_alive(struct process_table *t, struct process_id id);
+
+bool process_has_terminal(struct process_table *t, struct process_id id);
 
 /* Return whether `id` is the lineage's process or one of its ancestors. */
 bool lineage_contains(const struct lineage *l, struct process_id id);

@@ -22,6 +22,7 @@
 struct process_watch {
     struct process_id id;
     TAILQ_HEAD(, lease) leases; /* Leases renewed for this process (fs/lease/auto_renew.c). */
+    LIST_HEAD(, lease) helped;  /* Leases whose helper it may be (fs/lease/lease_job.h). */
 
     /* Private. */
     uint64_t key[2]; /* Hash key: the pid and start time of `id`, without padding bytes. */

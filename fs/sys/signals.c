@@ -26,6 +26,7 @@ int signals_open(struct signals *s,
     (void)sigaddset(&set, SIGTERM);
     (void)sigaddset(&set, SIGINT);
     (void)sigaddset(&set, SIGHUP);
+    (void)sigaddset(&set, SIGCONT);
     *s = (struct signals){.fd = -1, .on_signal = on_signal, .arg = arg};
     int r = -pthread_sigmask(SIG_BLOCK, &set, NULL);
     if (r < 0)

@@ -16,7 +16,7 @@ struct signals {
     void *arg;
 };
 
-/* Call on_signal() for SIGTERM, SIGINT and SIGHUP.  The signals are blocked in the calling thread
+/* Call on_signal() for SIGTERM, SIGINT, SIGHUP and SIGCONT.  They are blocked in the calling thread
  * and in threads that it creates later, so call this before creating any.  `s` must stay in place
  * until it is closed and the loop has run once more.
  * Return: 0, or a negative errno, in which case `s` counts as closed. */

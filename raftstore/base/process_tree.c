@@ -67,9 +67,9 @@ char process_state(uint32_t tid)
     return proc_value(text, "State")[0];
 }
 
-size_t process_descriptor_slots(uint32_t pid)
+uint32_t process_leader_of(uint32_t tid)
 {
-    return proc_status_number(pid, "FDSize", 10, 0);
+    return (uint32_t)proc_status_number(tid, "Tgid", 10, 0);
 }
 
 uint32_t process_parent_of(uint32_t pid)
@@ -80,7 +80,7 @@ uint32_t process_parent_of(uint32_t pid)
 static bool search_children(uint32_t tid, struct id_list *out)
 {
     struct id_list all = {0};
-    uint64_t parent = proc_status_number(tid, "Tgid", 10, 0);
+    uint32_t parent = process_leader_of(tid);
     bool is_complete = parent == 0 || process_list_all(&all) == 0;
     for (size_t i = 0; i < all.n; i++) {
         if (process_parent_of(all.ids[i]) == parent)

@@ -32,8 +32,8 @@ uint32_t process_parent_of(uint32_t pid);
 /* Return the number of a process's threads, or 0 if it is unknown. */
 size_t process_count_threads(uint32_t pid);
 
-/* Return the size of a process's descriptor table, or 0 if it is unknown. */
-size_t process_descriptor_slots(uint32_t pid);
+/* Return the process that a thread belongs to, or 0 if it is unknown. */
+uint32_t process_leader_of(uint32_t tid);
 
 /* Append the children of thread `tid`, and of at most `n_threads` threads of its process.  A kernel
  * without CONFIG_PROC_CHILDREN needs a search of all processes, which `n_threads` = 0 omits.

@@ -259,6 +259,33 @@ int records_open(int fd, struct records **ret_records)
     return 0;
 }
 
+/* A writer changes no committed slot before its next commit, except to mark a removal. */
+int records_snapshot(int fd, struct records **ret_records)
+{
+    struct records from = {.fd = fd}, *r = NULL;
+    int error = map(&from);
+    if (from.head == NULL)
+        return error;
+    uint64_t committed = from.head->committed, size = from.head->size;
+    error = from.head->failed != 0 || size < FIRST_CHUNK ? -EBADMSG : records_new(&r);
+    if (r != NULL) {
+        ssize_t n = pwrite(r->fd, from.memory + FIRST_CHUNK, size - FIRST_CHUNK, FIRST_CHUNK);
+        r->head->size = size;
+        r->batch = committed + 1;
+        atomic_thread_fence(memory_order_acquire);
+        error = (uint64_t)n != size - FIRST_CHUNK   ? -ENOMEM
+                : from.head->committed != committed ? -EAGAIN
+                : settle_all(r)                     ? 0
+                                                    : -EBADMSG;
+    }
+    (void)munmap(from.memory, RECORDS_BYTES_MAX);
+    if (error < 0)
+        records_close(r);
+    else
+        *ret_records = r;
+    return error;
+}
+
 void records_close(struct records *r)
 {
     if (r == NULL)

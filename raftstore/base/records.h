@@ -28,6 +28,10 @@ int records_new(struct records **ret_records);
  * errno. */
 int records_open(int fd, struct records **ret_records);
 
+/* Copy the last commit of a store whose writer may still be running.
+ * Return: as records_open(), or -EAGAIN if the writer has committed during the copy. */
+int records_snapshot(int fd, struct records **ret_records);
+
 /* Unmap and close the store. Accepts NULL. */
 void records_close(struct records *r);
 

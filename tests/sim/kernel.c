@@ -209,7 +209,7 @@ int process_signal(struct process_id id, uint32_t uid, int number)
 }
 
 /* Simulated processes have no children and receive no signals. */
-bool job_note_close(struct heirs *heirs, uint32_t tid, bool is_thorough)
+bool job_note_close(struct id_list *heirs, uint32_t tid, bool is_thorough)
 {
     (void)heirs;
     (void)tid;
@@ -228,16 +228,42 @@ uint64_t job_fork_stamp(void)
     return 0;
 }
 
-bool job_search_add(struct job_search *s, const struct lock_job *job)
+void job_search_begin(struct job_search *s, const struct lock_job *job, unsigned n_eligible)
 {
-    (void)s;
-    (void)job;
-    return false;
+    s->job = job;
+    s->n_eligible = n_eligible;
 }
 
-void job_search_end(struct job_search *s)
+bool job_search_continue(struct job_search *s)
 {
-    (void)s;
+    return s->job != NULL;
+}
+
+struct process_id
+job_search_member(struct job_search *s, size_t index, struct job_origin *ret_since)
+{
+    *ret_since = s->job->origin;
+    return s->job->successors[index];
+}
+
+void job_search_clear(struct job_search *s)
+{
+    s->job = NULL;
+}
+
+struct process_id process_seen_now(uint32_t pid)
+{
+    return (struct process_id){pid, pid};
+}
+
+bool process_started_since(uint32_t pid, struct job_origin origin)
+{
+    return pid > origin.last_pid;
+}
+
+bool process_has_terminal(struct process_table *t, struct process_id id)
+{
+    return process_alive(t, id);
 }
 
 /* All processes belong to one job, and every exit counts as a kill. */

@@ -234,7 +234,8 @@ static void begin(struct mount *m, struct records *records)
     m->daemon->had_session = false;
     m->daemon->records = records;
     m->site.kernel = &m->kernel;
-    fs_init(&m->daemon->fs, &m->site.loop, &m->options, "", "/locks", host, records);
+    static struct job_journal journal; /* It stays empty without `lost=`. */
+    fs_init(&m->daemon->fs, &m->site.loop, &m->options, "", "/locks", host, records, &journal);
     m->kernel.inflight = inflight_new(&m->daemon->fs, DEVICE_FD);
     m->site.on_turn = on_turn;
     m->daemon->fs.namer.nonce = (uint32_t)world_below(m->site.world, UINT32_MAX);

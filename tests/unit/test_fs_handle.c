@@ -46,9 +46,9 @@ void lease_file_closed(struct lease *h)
     h->is_open = false;
 }
 
-void leases_give_up(struct lease *h)
+void lease_report(struct lease *h, struct loss_cause cause)
 {
-    h->is_given_up = true;
+    h->is_reported = cause.reason == LOSS_UNCONFIRMED;
 }
 
 bool lease_is_live(struct lease *h)

@@ -43,12 +43,12 @@ static int end_child(void **state)
     return kill(child, SIGKILL) == 0 && waitpid(child, NULL, 0) == child ? 0 : -1;
 }
 
-static struct watchdog serving(bool lost_signal_is_enabled, uint64_t timeout_ms)
+static struct watchdog serving(uint64_t timeout_ms)
 {
     struct watchdog w;
-    watchdog_start(&w, child, lost_signal_is_enabled, 0, BEGIN_NS);
+    watchdog_start(&w, child, 0, BEGIN_NS);
     assert_true(watchdog_due_boot_ns(&w) == UINT64_MAX);
-    watchdog_heartbeat(&w, timeout_ms, DEADLINE_NS, BEGIN_NS);
+    watchdog_heartbeat(&w, timeout_ms, BEGIN_NS);
     return w;
 }
 
@@ -76,7 +76,7 @@ static void test_stopped_daemon_is_replaced_halfway(void **state)
     (void)state;
     start_child(false);
     stop_child();
-    struct watchdog w = serving(false, watchdog_timeout_ms(DEADLINE_NS, BEGIN_NS));
+    struct watchdog w = serving(watchdog_timeout_ms(DEADLINE_NS, BEGIN_NS));
     assert_int_equal(check_times(&w, WATCHDOG_CHECKS - 1), WATCHDOG_OK);
     assert_true(watchdog_due_boot_ns(&w) == (BEGIN_NS + DEADLINE_NS) / 2);
     assert_int_equal(watchdog_check(&w, watchdog_due_boot_ns(&w) - 1), WATCHDOG_OK);
@@ -89,10 +89,10 @@ static void test_suspend_counts_as_one_check(void **state)
     (void)state;
     start_child(false);
     stop_child();
-    struct watchdog w = serving(true, 5000);
+    struct watchdog w = serving(5000);
     for (unsigned i = 0; i < 2 * WATCHDOG_CHECKS; i++)
         assert_int_equal(watchdog_check(&w, resumed_ns), WATCHDOG_OK);
-    watchdog_heartbeat(&w, 5000, UINT64_MAX, resumed_ns);
+    watchdog_heartbeat(&w, 5000, resumed_ns);
     assert_int_equal(check_times(&w, WATCHDOG_CHECKS), WATCHDOG_STOPPED);
 }
 
@@ -100,7 +100,7 @@ static void test_blocked_daemon_is_replaced(void **state)
 {
     (void)state;
     start_child(false);
-    struct watchdog w = serving(false, 5000);
+    struct watchdog w = serving(5000);
     assert_int_equal(await_verdict(&w), WATCHDOG_STUCK);
 }
 
@@ -108,7 +108,7 @@ static void test_spinning_daemon_is_replaced(void **state)
 {
     (void)state;
     start_child(true);
-    struct watchdog w = serving(false, WATCHDOG_TIMEOUT_MIN_MS);
+    struct watchdog w = serving(WATCHDOG_TIMEOUT_MIN_MS);
     assert_int_equal(await_verdict(&w), WATCHDOG_STUCK);
 }
 
@@ -117,21 +117,18 @@ static void test_spinning_daemon_with_a_small_cpu_share_is_replaced(void **state
 {
     (void)state;
     start_child(true);
-    struct watchdog w = serving(false, 3600 * 1000);
+    struct watchdog w = serving(3600 * 1000);
     assert_int_equal(await_verdict(&w), WATCHDOG_STUCK);
 }
 
 /* The daemon has used less CPU time than a restart would cost, as on an overloaded machine. */
-static void test_slow_daemon_is_kept_unless_a_signal_is_due(void **state)
+static void test_slow_daemon_is_kept(void **state)
 {
     (void)state;
     start_child(true);
-    struct watchdog w = serving(false, 5000);
+    struct watchdog w = serving(5000);
     w.restore_cpu_ms = UINT32_MAX;
     assert_int_equal(check_times(&w, 100), WATCHDOG_OK);
-    w = serving(true, 5000);
-    w.restore_cpu_ms = UINT32_MAX;
-    assert_int_equal(check_times(&w, 2 * WATCHDOG_CHECKS - 2), WATCHDOG_STARVED);
 }
 
 static void test_restoring_daemon_is_replaced_only_if_stopped(void **state)
@@ -139,7 +136,7 @@ static void test_restoring_daemon_is_replaced_only_if_stopped(void **state)
     struct watchdog w;
     (void)state;
     start_child(true);
-    watchdog_start(&w, child, true, DEADLINE_NS, BEGIN_NS);
+    watchdog_start(&w, child, DEADLINE_NS, BEGIN_NS);
     assert_int_equal(check_times(&w, 100), WATCHDOG_OK);
     stop_child();
     assert_int_equal(check_times(&w, 1), WATCHDOG_STOPPED);
@@ -154,7 +151,7 @@ int main(void)
         cmocka_unit_test_teardown(test_spinning_daemon_is_replaced, end_child),
         cmocka_unit_test_teardown(test_spinning_daemon_with_a_small_cpu_share_is_replaced,
                                   end_child),
-        cmocka_unit_test_teardown(test_slow_daemon_is_kept_unless_a_signal_is_due, end_child),
+        cmocka_unit_test_teardown(test_slow_daemon_is_kept, end_child),
         cmocka_unit_test_teardown(test_restoring_daemon_is_replaced_only_if_stopped, end_child),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,8 +1,9 @@
-#include "fs/lease/loss_log.h"
+#include "fs/job/loss_log.h"
 
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
 
+#include <assert.h>
 #include <inttypes.h>
 
 enum loss_reason loss_reason_of_code(uint32_t code)
@@ -28,6 +29,7 @@ static void log_loss(
         [LOSS_RENAMED] = "renamed",         [LOSS_UNMOUNTED] = "unmounted",
         [LOSS_UNCONFIRMED] = "unconfirmed",
     };
+    assert(cause.reason < sizeof names / sizeof names[0]);
     bool has_requester = cause.broken_by.size > 0;
     LOG_WARN(message, "path=%s token=%" PRIu64 " reason=%s%s%s pid=%u", log_quote(path), token,
              names[cause.reason], has_requester ? " by=" : "",

@@ -14,6 +14,8 @@ enum loss_reason {
     LOSS_RENAMED,
     LOSS_UNMOUNTED,
     LOSS_UNCONFIRMED, /* A request that may have ended the lock has an unknown outcome. */
+    LOSS_SHUTDOWN,    /* The lock is still valid, but the host is shutting down. */
+    LOSS_NONE,        /* The holder has requested the end.  Every other end is a loss. */
 };
 
 struct loss_cause {

@@ -1,0 +1,179 @@
+/* The table of stopping jobs and their members. */
+#include "fs/job/internal.h"
+
+#include <assert.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+void stopping_init(struct stopping *s,
+                   struct job_journal *journal,
+                   struct saved_state *saved,
+                   struct stopping_hooks hooks)
+{
+    *s = (struct stopping){
+        .hooks = hooks, .journal = journal, .position = journal->n_saved, .saved = saved};
+    TAILQ_INIT(&s->searches);
+}
+
+struct member *member_find(const struct stopping *s, uint32_t pid)
+{
+    struct member *m;
+    HASH_FIND(hh, s->members, &pid, sizeof pid, m);
+    return m;
+}
+
+struct member *member_get(struct stopping *s, uint32_t pid)
+{
+    struct member *m = member_find(s, pid);
+    assert(pid != 0);
+    if (s->hooks.wake != NULL)
+        s->hooks.wake(s->hooks.arg);
+    if (m != NULL)
+        return m;
+    m = xcalloc(1, sizeof *m);
+    m->order = (struct stop_order){.process.pid = pid, .job = pid, .plan.kill_boot_ns = STOP_NEVER};
+    m->job = xmalloc(sizeof *m->job);
+    *m->job = (struct stopping_job){.name = pid, .n_members = 1};
+    LIST_INSERT_HEAD(&s->jobs, m->job, link);
+    LIST_INSERT_HEAD(&m->job->members, m, link);
+    HASH_ADD(hh, s->members, order.process.pid, sizeof pid, m);
+    saved_begin(s->saved, &m->saved, &member_saved_type, 0);
+    return m;
+}
+
+void members_join(struct stopping *s, uint32_t a, uint32_t b)
+{
+    struct stopping_job *x = member_get(s, a)->job, *y = member_get(s, b)->job;
+    struct stopping_job *to = x->n_members >= y->n_members ? x : y, *from = to == x ? y : x;
+    struct member *m;
+    if (from == to)
+        return;
+    while ((m = LIST_FIRST(&from->members)) != NULL) {
+        LIST_REMOVE(m, link);
+        LIST_INSERT_HEAD(&to->members, m, link);
+        m->job = to;
+        m->order.job = to->name;
+        saved_changed(s->saved, &m->saved);
+    }
+    to->n_members += from->n_members;
+    to->n_searches += from->n_searches;
+    LIST_REMOVE(from, link);
+    free(from);
+}
+
+void member_set_state(struct stopping *s, struct member *m, enum member_state state)
+{
+    struct stop_plan *plan = &m->order.plan;
+    assert(state != MEMBER_WAITING || plan->signal != 0);
+    assert(state != MEMBER_KILLED || (m->state != MEMBER_DONE && plan->kill_boot_ns != STOP_NEVER));
+    if (state == MEMBER_RUNNING && plan->kill_boot_ns == STOP_NEVER && !plan->is_frozen)
+        state = MEMBER_DONE;
+    if (state == MEMBER_DONE)
+        plan->kill_boot_ns = STOP_NEVER;
+    plan->signal = state == MEMBER_WAITING ? plan->signal : 0;
+    plan->is_frozen &= state == MEMBER_WAITING || state == MEMBER_RUNNING;
+    m->state = state;
+    m->saved.type = plan->is_frozen ? &frozen_saved_type : &member_saved_type;
+    saved_changed(s->saved, &m->saved);
+}
+
+void member_apply(struct stopping *s, const struct stop_order *order)
+{
+    members_join(s, order->job, order->process.pid);
+    struct member *m = member_get(s, order->process.pid);
+    struct stop_order old = m->order, *o = &m->order;
+    *o = *order;
+    o->job = m->job->name;
+    s->has_new_members |=
+        o->plan.signal != 0 && stop_plan_is_final(&o->plan) && !stop_plan_is_final(&old.plan);
+    /* Only the continuation of a frozen process weakens an earlier order. */
+    if (m->state != MEMBER_DONE && !(old.plan.is_frozen && o->plan.signal == SIGCONT)) {
+        o->plan = o->plan.signal != 0 ? o->plan : old.plan;
+        o->plan.kill_boot_ns = MIN(old.plan.kill_boot_ns, order->plan.kill_boot_ns);
+        o->plan.is_frozen = order->plan.is_frozen && !stop_plan_is_final(&old.plan);
+        o->since = old.since.ticks <= o->since.ticks ? old.since : o->since;
+        if (old.uid != o->uid && process_signal(o->process, o->uid, 0) != 0)
+            o->uid = old.uid;
+    }
+    member_set_state(s, m, o->plan.signal != 0 ? MEMBER_WAITING : MEMBER_RUNNING);
+}
+
+void stopping_sync(struct stopping *s)
+{
+    for (struct stop_order order; journal_next_order(s->journal, &s->position, &order);)
+        member_apply(s, &order);
+}
+
+void member_order(struct stopping *s, struct stop_order order)
+{
+    journal_add_order(s->journal, &order);
+    stopping_sync(s);
+}
+
+void stopping_await_unknown(struct stopping *s, uint32_t job, uint64_t until_boot_ns)
+{
+    struct member *m = member_get(s, job);
+    m->unknown_boot_ns = MAX(m->unknown_boot_ns, until_boot_ns);
+    saved_changed(s->saved, &m->saved);
+}
+
+void stopping_mark(struct stopping *s, struct job_mark *mark, uint32_t pid)
+{
+    stopping_sync(s);
+    if (member_find(s, pid) == NULL)
+        return;
+    if (stopping_keeps(s, mark))
+        members_join(s, mark->job, pid);
+    mark->job = pid;
+}
+
+bool stopping_keeps(const struct stopping *s, const struct job_mark *mark)
+{
+    return mark->job != 0 && member_find(s, mark->job) != NULL;
+}
+
+static void job_free(struct stopping *s, struct stopping_job *job)
+{
+    struct member *m, *next;
+    LIST_FOREACH_SAFE(m, &job->members, link, next) {
+        assert(s->members != NULL && m->job == job && m->order.job == job->name);
+        HASH_DEL(s->members, m);
+        saved_end(s->saved, &m->saved);
+        free(m);
+        job->n_members--;
+    }
+    assert(job->n_members == 0 && job->n_searches == 0);
+    LIST_REMOVE(job, link);
+    free(job);
+}
+
+bool stopping_sweep(struct stopping *s)
+{
+    uint64_t now_boot_ns = clock_boot_ns(clock_system());
+    struct stopping_job *job, *next;
+    bool has_ended = false;
+    stopping_sync(s);
+    LIST_FOREACH_SAFE(job, &s->jobs, link, next) {
+        const struct member *m = LIST_FIRST(&job->members);
+        while (m != NULL && m->state == MEMBER_DONE && m->unknown_boot_ns <= now_boot_ns)
+            m = LIST_NEXT(m, link);
+        if (m == NULL && job->n_searches == 0) {
+            job_free(s, job);
+            has_ended = true;
+        }
+    }
+    return has_ended;
+}
+
+void stopping_deinit(struct stopping *s)
+{
+    struct pending_search *p, *next_search;
+    struct stopping_job *job, *next;
+    TAILQ_FOREACH_SAFE(p, &s->searches, link, next_search) {
+        search_free(s, p);
+    }
+    LIST_FOREACH_SAFE(job, &s->jobs, link, next) {
+        job_free(s, job);
+    }
+}

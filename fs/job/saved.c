@@ -1,0 +1,140 @@
+/* Saves and restores the stopping jobs, in records that version 0.7.0 can also carry out. */
+#include "fs/job/internal.h"
+
+#include "fs/saved/saved_fields.h"
+#include "raftstore/wire/pack.h"
+
+#include <signal.h>
+#include <stdlib.h>
+
+static void pack_order(const struct stop_order *o, Saved__PendingKill *m, struct buf *out)
+{
+    Saved__Frozen frozen = SAVED__FROZEN__INIT;
+    Saved__Process process = saved_process(o->process);
+    Saved__Origin since = saved_origin(o->since);
+    frozen.process = m->process = &process;
+    frozen.uid = m->uid = o->uid;
+    frozen.order = m;
+    m->job = o->job;
+    m->since = &since;
+    m->signal = (uint32_t)o->plan.signal;
+    m->event_boot_ns = o->plan.event_boot_ns;
+    m->end_boot_ns = o->plan.kill_boot_ns;
+    m->session = true;
+    m->is_final = !o->plan.is_frozen;
+    pack_add(out, o->plan.is_frozen && m->lock == NULL ? &frozen.base : &m->base);
+}
+
+static void pack_member(const struct saved *s, struct buf *out)
+{
+    const struct member *member = (const struct member *)s;
+    Saved__PendingKill m = SAVED__PENDING_KILL__INIT;
+    struct stop_order order = member->order;
+    m.unknown_boot_ns = member->unknown_boot_ns;
+    if (member->state == MEMBER_DONE) { /* No process has this start time, so none is killed. */
+        order.process.start = 0;
+        order.plan.kill_boot_ns = 1;
+    }
+    pack_order(&order, &m, out);
+}
+
+static void pack_search(const struct saved *s, struct buf *out)
+{
+    const struct pending_search *p = (const struct pending_search *)s;
+    Saved__PendingKill m = SAVED__PENDING_KILL__INIT;
+    Saved__LockJob lock = SAVED__LOCK_JOB__INIT;
+    struct saved_successors successors;
+    struct file_identity file = p->lock.file;
+    Saved__Process keeper = saved_process(p->lock.keeper);
+    saved_successors_fill(&successors, p->successors, p->lock.n_successors);
+    lock.pids = successors.pids;
+    lock.starts = successors.starts;
+    lock.n_pids = lock.n_starts = p->lock.n_successors;
+    lock.holders = p->lock.n_holders;
+    lock.token = p->lock.token;
+    lock.handle = p->lock.handle;
+    lock.keeper = &keeper;
+    lock.heirs = p->heirs.ids;
+    lock.n_heirs = p->heirs.n;
+    lock.device = file.device;
+    lock.inos = file.inos;
+    lock.n_inos = p->lock.heirs != NULL ? FILE_IDENTITY_INOS : 0;
+    m.lock = &lock;
+    pack_order(&p->order, &m, out);
+}
+
+const struct saved_type member_saved_type = {.kind = SAVED_PENDING_KILL, .pack = pack_member},
+                        frozen_saved_type = {.kind = SAVED_FROZEN, .pack = pack_member},
+                        search_saved_type = {.kind = SAVED_PENDING_KILL, .pack = pack_search};
+
+static void restore_search(struct stopping *s, const Saved__LockJob *m, struct stop_order order)
+{
+    struct id_list heirs = {.ids = m->heirs, .n = m->n_heirs};
+    struct lock_job lock = {.token = m->token,
+                            .handle = m->handle,
+                            .origin = order.since,
+                            .uid = order.uid,
+                            .n_holders = m->holders,
+                            .keeper = saved_process_id(m->keeper),
+                            .file.device = m->device,
+                            .has_other_opens = true};
+    struct process_id *successors =
+        saved_successors_take(m->pids, m->n_pids, m->starts, &lock.n_successors);
+    lock.successors = successors;
+    if (m->n_inos == FILE_IDENTITY_INOS) {
+        memcpy(lock.file.inos, m->inos, sizeof lock.file.inos);
+        lock.heirs = &heirs;
+    }
+    search_queue(s, &lock, order);
+    free(successors);
+}
+
+static void restore_order(struct stopping *s, const Saved__PendingKill *m, bool is_frozen)
+{
+    struct process_id process = saved_process_id(m->process);
+    /* The previous daemon may have continued a frozen process without saving that. */
+    struct stop_order order = {
+        process,
+        m->uid,
+        m->job != 0 ? m->job : process.pid,
+        m->since != NULL ? saved_job_origin(m->since) : job_origin_now(0),
+        {is_frozen ? SIGSTOP : (int)m->signal, m->event_boot_ns, m->end_boot_ns, is_frozen}};
+    if (order.job == 0)
+        return;
+    if (m->lock != NULL && m->lock->n_pids == m->lock->n_starts)
+        restore_search(s, m->lock, order);
+    else if (process.pid == 0) /* Version 0.7.0 saves unknown members in this way. */
+        stopping_await_unknown(s, order.job, m->end_boot_ns);
+    else if (process.start == 0)
+        members_join(s, order.job, process.pid);
+    else
+        member_apply(s, &order);
+    stopping_await_unknown(s, order.job, m->unknown_boot_ns);
+}
+
+void stopping_restore(struct stopping *s, const struct records *records, const struct options *o)
+{
+    struct arena arena;
+    arena_init(&arena);
+    for (struct record r = {0}; records_next(records, r.place, &r); arena_reset(&arena)) {
+        Saved__PendingKill plain = SAVED__PENDING_KILL__INIT, *m = NULL;
+        const Saved__Frozen *f = NULL;
+        if (r.kind == SAVED_PENDING_KILL) {
+            m = (Saved__PendingKill *)pack_parse(&arena, &saved__pending_kill__descriptor,
+                                                 r.content);
+        } else if (r.kind == SAVED_FROZEN &&
+                   (f = (Saved__Frozen *)pack_parse(&arena, &saved__frozen__descriptor,
+                                                    r.content)) != NULL) {
+            plain.process = f->process;
+            plain.uid = f->uid;
+            plain.end_boot_ns = STOP_NEVER;
+            m = f->order != NULL ? f->order : &plain;
+        }
+        if (m != NULL)
+            restore_order(s, m, f != NULL || (o->lost_freeze && m->session && !m->is_final));
+        if (m != NULL && s->saved->records != NULL) /* Several records can make one member. */
+            records_remove(s->saved->records, &(uint64_t){r.place});
+    }
+    arena_deinit(&arena);
+    stopping_sync(s);
+}

@@ -1,0 +1,178 @@
+/* The queue of locks whose jobs must be searched.  A job is signaled only after its searches, because a
+ * signaled process may close its descriptors, orphan its children, or start commands that clean up. */
+#include "fs/job/internal.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+
+#define UNSEEN_JOB                                                                                 \
+    ((uint32_t)INT32_MAX) /* Names the job of an invisible holder.  No PID is so high. */
+
+void search_queue(struct stopping *s, const struct lock_job *lock, struct stop_order order)
+{
+    struct pending_search *p =
+        xcalloc(1, sizeof *p + (lock->n_successors + 1) * sizeof p->successors[0]);
+    p->order = order;
+    p->lock = *lock;
+    p->lock.successors = p->successors;
+    p->lock.heirs = lock->heirs != NULL ? &p->heirs : NULL;
+    p->number = ++s->n_queued;
+    for (unsigned i = 0; i < lock->n_successors; i++)
+        p->successors[i] = lock->successors[i];
+    for (size_t i = 0; lock->heirs != NULL && i < lock->heirs->n; i++)
+        id_list_add(&p->heirs, lock->heirs->ids[i]);
+    member_get(s, order.job)->job->n_searches++;
+    TAILQ_INSERT_TAIL(&s->searches, p, link);
+    saved_begin(s->saved, &p->saved, &search_saved_type, 0);
+}
+
+void search_free(struct stopping *s, struct pending_search *p)
+{
+    const struct member *m = member_find(s, p->order.job);
+    assert(m != NULL && m->job->n_searches > 0);
+    m->job->n_searches--;
+    if (p == TAILQ_FIRST(&s->searches))
+        s->search.job = NULL;
+    TAILQ_REMOVE(&s->searches, p, link);
+    if (TAILQ_EMPTY(&s->searches))
+        job_search_clear(&s->search);
+    saved_end(s->saved, &p->saved);
+    free(p->heirs.ids);
+    free(p);
+}
+
+void stopping_add(struct stopping *s,
+                  const struct lock_job *lock,
+                  struct job_mark *mark,
+                  struct stop_plan plan)
+{
+    struct process_id first =
+        lock->n_successors > 0 ? lock->successors[0] : (struct process_id){0, 0};
+    struct stop_order order = {first, lock->uid, first.pid != 0 ? first.pid : UNSEEN_JOB,
+                               lock_job_origin(lock), plan};
+    struct member *m = member_get(s, order.job);
+    stopping_mark(s, mark, order.job);
+    mark->event_boot_ns = plan.event_boot_ns;
+    /* The holder may notice the loss and exit before the search. */
+    if ((m->state != MEMBER_DONE && process_equal(m->order.process, first)) ||
+        process_signal(first, 0, 0) != -ESRCH)
+        member_order(s, order);
+    /* No search finds the members that an earlier signal has orphaned. */
+    for (m = LIST_FIRST(&m->job->members); m != NULL && !plan.is_frozen; m = LIST_NEXT(m, link)) {
+        if (stop_plan_is_final(&m->order.plan) && m->order.plan.kill_boot_ns > plan.kill_boot_ns) {
+            m->order.plan.kill_boot_ns = plan.kill_boot_ns;
+            saved_changed(s->saved, &m->saved);
+        }
+    }
+    order.process = (struct process_id){0, 0};
+    search_queue(s, lock, order);
+}
+
+void stopping_offer(struct stopping *s, const struct lock_job *lock, struct job_mark *mark)
+{
+    for (unsigned i = 0; i < lock->n_successors; i++) {
+        const struct member *m = member_find(s, lock->successors[i].pid);
+        if (m == NULL || m->state != MEMBER_WAITING || !stop_plan_is_final(&m->order.plan))
+            continue;
+        if (mark->event_boot_ns != m->order.plan.event_boot_ns)
+            search_queue(s, lock,
+                         (struct stop_order){m->order.process, m->order.uid, m->order.job,
+                                             lock_job_origin(lock), m->order.plan});
+        else if (stopping_keeps(s, mark))
+            members_join(s, mark->job, m->order.job);
+        mark->event_boot_ns = m->order.plan.event_boot_ns;
+        return;
+    }
+}
+
+void stopping_thaw(struct stopping *s, int number)
+{
+    uint64_t now_boot_ns = clock_boot_ns(clock_system());
+    struct stop_plan plan = {number, now_boot_ns, number == SIGKILL ? now_boot_ns : STOP_NEVER,
+                             false};
+    struct pending_search *p, *next;
+    stopping_sync(s);
+    TAILQ_FOREACH_SAFE(p, &s->searches, link, next) {
+        if (p->order.plan.is_frozen && number == SIGCONT) {
+            search_free(s, p);
+        } else if (p->order.plan.is_frozen) {
+            p->order.plan = plan;
+            saved_changed(s->saved, &p->saved);
+        }
+    }
+    FOREACH_MEMBER(m, s)
+    {
+        struct stop_order order = m->order;
+        order.plan = plan;
+        if (m->order.plan.is_frozen)
+            member_order(s, order);
+    }
+}
+
+/* Order the members that were found so far.  Return: true if one of them may be signaled. */
+static bool order_members(struct stopping *s, const struct pending_search *p)
+{
+    struct stop_order order = p->order;
+    bool is_reached = false;
+    if (order.process.pid != 0 && order.process.pid != s->search.holder)
+        return false;
+    for (size_t i = 0; i < s->search.members.n; i++) {
+        order.process = job_search_member(&s->search, i, &order.since);
+        member_order(s, order);
+        int r = is_reached ? 0 : process_signal(order.process, order.uid, 0);
+        is_reached = r != -EPERM && r != -EACCES && r != -ESRCH;
+    }
+    return is_reached;
+}
+
+/* Continue the first search.  Return: false if the turn has ended before the search. */
+static bool run(struct stopping *s, struct pending_search *p)
+{
+    const struct stop_plan *plan = &p->order.plan;
+    struct stop_receipt *receipt =
+        journal_receipt(s->journal, p->successors[0], (p->lock.token ^ p->lock.handle << 32) + 1,
+                        plan->event_boot_ns);
+    bool is_done = receipt->until_boot_ns == STOP_NEVER && plan->signal != SIGKILL;
+    if (p->number > s->n_cached) { /* What was read before the loss may be outdated. */
+        job_search_clear(&s->search);
+        s->n_cached = s->n_queued;
+    }
+    if (s->search.job == NULL) {
+        /* Nothing passes to the ancestors of a process that the mount has signaled. */
+        unsigned n = 1;
+        while (n < p->lock.n_successors && !journal_has_signaled(s->journal, p->successors[n - 1]))
+            n++;
+        job_search_begin(&s->search, &p->lock, n);
+    }
+    if (!is_done && !job_search_continue(&s->search)) {
+        s->is_late = s->search.is_long && (plan->kill_boot_ns == STOP_NEVER ||
+                                           plan->kill_boot_ns <= clock_boot_ns(clock_system()));
+        if (s->is_late)
+            (void)order_members(s, p);
+        return false;
+    }
+    if (!is_done && order_members(s, p)) {
+        receipt->until_boot_ns = STOP_NEVER;
+        if (s->search.holder == 0) /* The heirs stand for their exited parent. */
+            journal_receipt(s->journal, p->successors[0], 0, 0)->until_boot_ns = STOP_NEVER;
+    }
+    if (s->hooks.on_searched != NULL && p->order.process.pid == 0)
+        s->hooks.on_searched(s->hooks.arg, &p->lock, receipt->until_boot_ns == STOP_NEVER);
+    return true;
+}
+
+void searches_step(struct stopping *s)
+{
+    struct pending_search *p;
+    s->search.budget = TURN_READS;
+    s->is_late = false;
+    do {
+        while ((p = TAILQ_FIRST(&s->searches)) != NULL && s->search.budget > 0 && run(s, p))
+            search_free(s, p);
+        if (s->has_new_members)
+            s->hooks.offer_locks(s->hooks.arg);
+        s->has_new_members = false;
+    } while (!TAILQ_EMPTY(&s->searches) && s->search.budget > 0);
+}

@@ -1,0 +1,182 @@
+/* Signals the members of stopping jobs, follows them until they exit, and kills them in time. */
+#include "fs/job/internal.h"
+
+#include "raftstore/base/log.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#define POLL_NS       (20 * NS_PER_MS)
+#define RETRY_NS      (10 * NS_PER_MS)
+#define CLAIM_NS      (50 * NS_PER_MS) /* How long a signal is left to the process that began it. */
+#define MEMBER_READS  12               /* The cost of visiting a process that has one thread. */
+#define ANCESTORS_MAX 64u
+
+/* Add the new children of a running member, as process_list_children() lists them.
+ * Return: the cost, in reads of /proc. */
+static long follow(struct stopping *s, const struct member *m, uint32_t tid, size_t n_threads)
+{
+    struct id_list children = {0};
+    (void)process_list_children(tid, n_threads, &children);
+    for (size_t i = 0; i < children.n; i++) {
+        const struct member *known = member_find(s, children.ids[i]);
+        struct stop_order order = m->order;
+        order.process = process_seen_now(children.ids[i]);
+        order.since = (struct job_origin){0};
+        if ((known == NULL || known->state == MEMBER_DONE || known->job != m->job) &&
+            (m->order.since.ticks == 0 ||
+             process_started_since(order.process.pid, m->order.since)) &&
+            process_signal(order.process, 0, 0) != -ESRCH)
+            member_order(s, order);
+    }
+    free(children.ids);
+    return MEMBER_READS + (long)children.n;
+}
+
+static bool is_running(struct stopping *s, struct member *m)
+{
+    if (m->state != MEMBER_DONE && process_signal(m->order.process, 0, 0) == -ESRCH)
+        member_set_state(s, m, MEMBER_DONE);
+    return m->state != MEMBER_DONE;
+}
+
+/* Send a member's next signal.  The receipt is completed afterwards, so that a crash can repeat a
+ * signal but never suppress it.  Return: the cost, in reads of /proc. */
+static long send_signal(struct stopping *s, struct member *m, uint64_t now_boot_ns)
+{
+    const struct stop_order o = m->order;
+    int number = m->state == MEMBER_WAITING ? o.plan.signal : SIGKILL;
+    bool halts = number == SIGKILL || number == SIGSTOP;
+    if (!is_running(s, m))
+        return 1;
+    struct stop_receipt *receipt = journal_receipt(s->journal, o.process, 0, o.plan.event_boot_ns);
+    if (!halts && number != SIGCONT && receipt->until_boot_ns > now_boot_ns) {
+        if (receipt->until_boot_ns == STOP_NEVER || o.plan.kill_boot_ns <= now_boot_ns)
+            member_set_state(s, m, MEMBER_RUNNING);
+        return 0;
+    }
+    receipt->until_boot_ns = clock_boot_ns(clock_system()) + CLAIM_NS;
+    long cost =
+        follow(s, m, o.process.pid, JOB_FEW_THREADS); /* The signal may orphan the children. */
+    int r = process_signal(o.process, o.uid, number);
+    bool is_denied = r == -EPERM || r == -EACCES;
+    receipt->until_boot_ns = r == 0 || r == -ESRCH || r == -EINVAL || is_denied ? STOP_NEVER : 0;
+    if (receipt->until_boot_ns == 0) {
+        LOG_WARN_LIMITED("cannot signal the holder of a lost lock; retrying",
+                         "pid=%u signal=%d error=\"%s\"", o.process.pid, number, strerror(-r));
+        return 0;
+    }
+    if (halts && r == 0) /* The process may have forked just before the signal. */
+        (void)follow(s, m, o.process.pid, JOB_FEW_THREADS);
+    if (is_denied)
+        LOG_WARN("not signaling a process about a lost lock: it belongs to another user, or /proc "
+                 "hides it",
+                 "pid=%u holder_uid=%u", o.process.pid, o.uid);
+    else
+        log_line(o.plan.signal != 0 ? LOG_LEVEL_INFO : LOG_LEVEL_WARN,
+                 o.plan.signal != 0 ? "signaling the holder of a lost lock"
+                                    : "grace period ended: killing the holder of a lost lock",
+                 "pid=%u signal=%d result=%d", o.process.pid, number, r);
+    if (m->order.plan.signal == o.plan.signal) /* Otherwise follow() has read a newer order. */
+        member_set_state(s, m, number == SIGKILL ? MEMBER_KILLED : MEMBER_RUNNING);
+    return cost;
+}
+
+/* Return when a member's next signal may be sent. */
+static uint64_t due_boot_ns(const struct stopping *s, const struct member *m)
+{
+    if (m->state == MEMBER_WAITING && (m->job->n_searches == 0 || s->is_late))
+        return 0;
+    return m->state == MEMBER_KILLED || m->order.plan.signal == SIGKILL
+               ? STOP_NEVER
+               : m->order.plan.kill_boot_ns;
+}
+
+/* Notice exits, and record new children while their parent is alive. */
+static void poll_members(struct stopping *s, uint64_t now_boot_ns)
+{
+    struct member *m = member_find(s, s->next_polled);
+    long cost = 0;
+    for (m = m != NULL ? m : s->members; m != NULL && cost < TURN_READS; m = m->hh.next) {
+        uint32_t pid = m->order.process.pid;
+        if (is_running(s, m))
+            cost += follow(s, m, pid, SIZE_MAX) + (long)process_count_threads(pid);
+    }
+    s->next_polled = m != NULL ? m->order.process.pid : 0;
+    s->poll_boot_ns = now_boot_ns + POLL_NS * (uint64_t)MAX(cost / TURN_READS, 1);
+}
+
+uint64_t stopping_step(struct stopping *s)
+{
+    long cost = 0;
+    stopping_sync(s);
+    searches_step(s);
+    uint64_t now_boot_ns = clock_boot_ns(clock_system()), next_boot_ns = STOP_NEVER;
+    FOREACH_MEMBER(m, s)
+    {
+        if (cost >= TURN_READS)
+            return 0;
+        if (m->state == MEMBER_WAITING && due_boot_ns(s, m) <= now_boot_ns)
+            cost += send_signal(s, m, now_boot_ns);
+        if (m->state == MEMBER_RUNNING && due_boot_ns(s, m) <= now_boot_ns)
+            cost += send_signal(s, m, now_boot_ns);
+        next_boot_ns = MIN(next_boot_ns, due_boot_ns(s, m));
+    }
+    if (!TAILQ_EMPTY(&s->searches))
+        return 0;
+    if (s->poll_boot_ns <= now_boot_ns)
+        poll_members(s, now_boot_ns);
+    if (next_boot_ns <= now_boot_ns)
+        next_boot_ns = now_boot_ns + RETRY_NS;
+    return s->members != NULL ? MIN(next_boot_ns, s->poll_boot_ns) : STOP_NEVER;
+}
+
+uint64_t stopping_deadline_boot_ns(const struct stopping *s)
+{
+    uint64_t first_boot_ns = TAILQ_EMPTY(&s->searches) ? STOP_NEVER : 0;
+    FOREACH_MEMBER(m, s)
+    {
+        first_boot_ns = MIN(first_boot_ns, due_boot_ns(s, m));
+    }
+    return first_boot_ns;
+}
+
+void stopping_finish(struct stopping *s)
+{
+    while (stopping_deadline_boot_ns(s) != STOP_NEVER) {
+        if (stopping_step(s) != 0 && stopping_deadline_boot_ns(s) != STOP_NEVER)
+            (void)poll(NULL, 0, RETRY_NS / NS_PER_MS);
+    }
+}
+
+/* Return the running member with this PID, also if it has started since the last poll; or NULL. */
+static struct member *discover(struct stopping *s, uint32_t pid, unsigned n_ancestors)
+{
+    struct member *m = member_find(s, pid);
+    if (m != NULL && is_running(s, m))
+        return m;
+    m = pid != 0 && n_ancestors > 0 ? discover(s, process_parent_of(pid), n_ancestors - 1) : NULL;
+    if (m == NULL)
+        return NULL;
+    (void)follow(s, m, m->order.process.pid, JOB_FEW_THREADS);
+    return discover(s, pid, 0);
+}
+
+uint32_t stopping_note_close(struct stopping *s, uint64_t handle, uint32_t tid)
+{
+    struct pending_search *p;
+    stopping_sync(s);
+    if (s->members == NULL || tid == 0)
+        return 0;
+    TAILQ_FOREACH(p, &s->searches, link) {
+        if (p->lock.handle == handle && job_note_close(&p->heirs, tid, true))
+            saved_changed(s->saved, &p->saved);
+    }
+    const struct member *m = discover(s, process_leader_of(tid), ANCESTORS_MAX);
+    if (m != NULL)
+        (void)follow(s, m, tid, JOB_FEW_THREADS);
+    return m != NULL && stop_plan_is_final(&m->order.plan) ? m->order.process.pid : 0;
+}

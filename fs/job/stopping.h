@@ -1,0 +1,106 @@
+/* The jobs that a mount is stopping.  A loss, a shutdown and the end of the mount all use this module,
+ * in the daemon and in the supervisor.  No other code signals a job.
+ *
+ * stopping_add() queues the search for a lock's job (fs/sys/job.h).  Jobs that have a common member
+ * become one.  stopping_step() does one turn's work, and moves each member through these states:
+ *
+ * | state   | meaning                            | event: next state                              |
+ * |---------|------------------------------------|------------------------------------------------|
+ * | WAITING | Its signal waits for the searches. | signal: RUNNING, or DONE if it only notifies   |
+ * | RUNNING | Its new children become members.   | another loss: WAITING; time to kill: KILLED    |
+ * | KILLED  | It has had SIGKILL, if permitted.  | exit, also in the states above: DONE           |
+ * | DONE    | Its PID only names the job.        | another order for that PID: WAITING or RUNNING |
+ *
+ * A job ends when it has no search, all its members are DONE, and its unknown members have had their
+ * time.  Until then, no close or exit releases a lock that has the job's mark. */
+#ifndef HOLDFAST_FS_JOB_STOPPING_H
+#define HOLDFAST_FS_JOB_STOPPING_H
+
+#include "fs/job/journal.h"
+#include "fs/saved/saved.h"
+#include "fs/sys/job.h"
+
+/* Part of each lock owner and lease.  Initially zero. */
+struct job_mark {
+    uint32_t job;           /* The PID of a member of the job that keeps the lock, or 0. */
+    uint64_t event_boot_ns; /* Of the latest plan for which the lock was searched.  Not saved. */
+    bool is_evicted;        /* The end of the mount has stopped the job.  Not saved. */
+};
+
+struct stopping_hooks {
+    void (*offer_locks)(void *arg); /* Calls stopping_offer() for each lock. */
+    /* A search has ended.  @is_reached: it has found a member that may be signaled.  May be NULL. */
+    void (*on_searched)(void *arg, const struct lock_job *lock, bool is_reached);
+    void (*wake)(void *arg); /* stopping_step() has new work.  May be NULL. */
+    void *arg;
+};
+
+struct stopping {
+    struct stopping_hooks hooks;
+    struct job_journal *journal;
+    uint64_t position;         /* Of the next order in the journal. */
+    struct saved_state *saved; /* Without records in the supervisor. */
+    struct member *members;    /* uthash, by PID, in the order of their discovery. */
+    LIST_HEAD(, stopping_job) jobs;
+    TAILQ_HEAD(, pending_search) searches;
+    struct job_search search; /* For the first of `searches`. */
+    uint64_t n_queued;        /* Searches so far. */
+    uint64_t n_cached;        /* `search` has read nothing before this many were queued. */
+    bool has_new_members;     /* Their other locks have not been offered. */
+    bool is_late;             /* The search is long, and no grace period gives it time. */
+    uint32_t next_polled;     /* A PID, or 0 for the first member. */
+    uint64_t poll_boot_ns;
+};
+
+void stopping_init(struct stopping *s,
+                   struct job_journal *journal,
+                   struct saved_state *saved,
+                   struct stopping_hooks hooks);
+
+/* Forget all jobs.  Accepts a zeroed struct. */
+void stopping_deinit(struct stopping *s);
+
+/* Load the jobs of a previous daemon, and the journal's later orders. */
+void stopping_restore(struct stopping *s, const struct records *records, const struct options *o);
+
+/* Take over the orders that the mount's other process has written to the journal. */
+void stopping_sync(struct stopping *s);
+
+/* Stop the job of a lock, and mark the lock.  `lock` is copied. */
+void stopping_add(struct stopping *s,
+                  const struct lock_job *lock,
+                  struct job_mark *mark,
+                  struct stop_plan plan);
+
+/* If the holder of a lock is about to be stopped, stop the rest of that lock's job with it. */
+void stopping_offer(struct stopping *s, const struct lock_job *lock, struct job_mark *mark);
+
+/* Let a job last until `until_boot_ns`, because it may have members that cannot be found. */
+void stopping_await_unknown(struct stopping *s, uint32_t job, uint64_t until_boot_ns);
+
+/* Send SIGCONT or SIGKILL to the frozen jobs. */
+void stopping_thaw(struct stopping *s, int number);
+
+/* Do a few milliseconds of work.  Return: when to call again; 0 if more is due now; or STOP_NEVER. */
+uint64_t stopping_step(struct stopping *s);
+
+/* Free the jobs that have ended.  Return: true if there was one. */
+bool stopping_sweep(struct stopping *s);
+
+/* Return when the next signal is due, or STOP_NEVER. */
+uint64_t stopping_deadline_boot_ns(const struct stopping *s);
+
+/* Block until every member has exited or has had its last signal. */
+void stopping_finish(struct stopping *s);
+
+/* Call while the thread `tid` closes a descriptor, which is the last chance to find its children.
+ * Return: the PID of its process if that is certain to be ended, or 0. */
+uint32_t stopping_note_close(struct stopping *s, uint64_t handle, uint32_t tid);
+
+/* Let a lock wait for the job of the process `pid`, if there is one. */
+void stopping_mark(struct stopping *s, struct job_mark *mark, uint32_t pid);
+
+/* The gate: return true if no close or exit may release the lock yet. */
+bool stopping_keeps(const struct stopping *s, const struct job_mark *mark);
+
+#endif
