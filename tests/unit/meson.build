@@ -68,6 +68,10 @@ unit_tests = {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
     'objects': mount_holdfast.extract_objects('recovery/reply_replay.c'),
   },
+  'fs_stop_plan': {
+    'deps': [fs_dep, client_dep],
+    'objects': mount_holdfast.extract_objects('job/journal.c', 'job/plan.c'),
+  },
   'fs_write_lines': {'deps': [fs_dep]},
   'fs_saved': {
     'deps': [wire_dep, saved_pb_dep],

@@ -142,6 +142,8 @@ static void test_invalid_options_are_rejected(void **state)
         {"local /m -o lost=", "lost"},
         {"local /m -o lost=NOSUCH", "lost"},
         {"local /m -o grace=5s", "lost="},
+        {"local /m -o lost_scope=renewed", "lost="},
+        {"local /m -o lost=TERM,lost_scope=kept", "renewed"},
         {"local /m -o lost=TERM,grace=25h", "grace"},
         {"local /m -o host=a/b", "host"},
         {"local /m -o host=:", "host"},

@@ -67,6 +67,25 @@ static void committed_records_survive_a_reopen(void **state)
     records_close(r);
 }
 
+static void snapshot_has_the_last_commit_and_leaves_the_writer_alone(void **state)
+{
+    struct records *r = make(), *copy;
+    struct record found;
+    uint64_t a = 0, b = 0;
+    (void)state;
+    records_put(r, &a, KIND, bytes_str("first"));
+    records_commit(r);
+    records_put(r, &a, KIND, bytes_str("second"));
+    records_put(r, &b, KIND, bytes_str("new"));
+    assert_int_equal(records_snapshot(records_fd(r), &copy), 0);
+    records_commit(r);
+    assert_int_equal(count(copy), 1);
+    assert_true(records_next(copy, 0, &found) && bytes_equal(found.content, bytes_str("first")));
+    assert_int_equal(count(r), 2);
+    records_close(copy);
+    records_close(r);
+}
+
 static void two_updates_leave_one_record(void **state)
 {
     struct records *r = make();
@@ -310,6 +329,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(committed_records_survive_a_reopen),
+        cmocka_unit_test(snapshot_has_the_last_commit_and_leaves_the_writer_alone),
         cmocka_unit_test(two_updates_leave_one_record),
         cmocka_unit_test(freed_memory_is_reused),
         cmocka_unit_test(records_cannot_be_reopened_after_allocation_failure),

@@ -1,0 +1,104 @@
+/* The plan for stopping a job, and the journal that carries it between processes. */
+#include "fs/job/journal.h"
+#include "raftstore/base/buf.h"
+#include "raftstore/base/clock.h"
+
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#define NOW_NS (100 * NS_PER_S)
+
+static const struct options term = {.lost_signal = SIGTERM, .grace_ms = 5000};
+
+static void test_late_plan_kills_before_the_next_grant(void **state)
+{
+    struct stop_cause cause = {
+        .reason = LOSS_EXPIRED, .deadline_boot_ns = NOW_NS, .grace_ms = 5000};
+    (void)state;
+    for (uint64_t late_s = 0; late_s < 10; late_s++) {
+        struct stop_plan p = stop_plan(&term, cause, NOW_NS + late_s * NS_PER_S);
+        assert_int_equal(p.signal, SIGTERM);
+        assert_true(p.event_boot_ns == NOW_NS);
+        assert_true(p.kill_boot_ns > NOW_NS + 4 * NS_PER_S &&
+                    p.kill_boot_ns < NOW_NS + 4800 * NS_PER_MS);
+    }
+}
+
+static void test_cause_selects_the_signal(void **state)
+{
+    const struct options none = {0}, hup = {.lost_signal = SIGHUP},
+                         freeze = {.lost_freeze = true, .grace_ms = 5000};
+    const struct {
+        const struct options *options;
+        struct stop_cause cause;
+        int signal;
+        bool is_final;
+    } cases[] = {
+        {&hup, {.reason = LOSS_BROKEN}, SIGHUP, false},
+        {&hup, {.reason = LOSS_UNCONFIRMED}, SIGHUP, false},
+        {&hup, {.reason = LOSS_SHUTDOWN}, SIGHUP, true},
+        {&term, {.reason = LOSS_UNCONFIRMED}, SIGKILL, true},
+        {&term, {.reason = LOSS_EXPIRED, .is_host_stopping = true}, SIGTERM, true},
+        {&none, {.reason = LOSS_SHUTDOWN}, SIGTERM, true},
+        {&none, {.reason = LOSS_EXPIRED, .is_host_stopping = true}, SIGKILL, true},
+        {&freeze, {.reason = LOSS_EXPIRED, .may_resume = true}, SIGSTOP, false},
+        {&freeze, {.reason = LOSS_BROKEN}, SIGKILL, true},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct stop_plan p = stop_plan(cases[i].options, cases[i].cause, NOW_NS);
+        assert_int_equal(p.signal, cases[i].signal);
+        assert_int_equal(stop_plan_is_final(&p), cases[i].is_final);
+    }
+}
+
+static void test_reader_skips_unfinished_and_overwritten_orders(void **state)
+{
+    struct job_journal *j = xcalloc(1, sizeof *j);
+    struct stop_order order;
+    uint64_t position = 0;
+    (void)state;
+    j->n_orders++; /* A writer has died after it reserved a slot. */
+    journal_add_order(j, &(struct stop_order){.job = 7});
+    assert_true(journal_next_order(j, &position, &order));
+    assert_int_equal(order.job, 7);
+    assert_false(journal_next_order(j, &position, &order));
+    for (uint32_t i = 0; i < JOURNAL_ORDERS + 5; i++)
+        journal_add_order(j, &(struct stop_order){.job = i});
+    for (uint32_t i = 5; i < JOURNAL_ORDERS + 5; i++) {
+        assert_true(journal_next_order(j, &position, &order));
+        assert_int_equal(order.job, i);
+    }
+    free(j);
+}
+
+static void test_receipt_covers_one_process_and_event(void **state)
+{
+    struct job_journal *j = xcalloc(1, sizeof *j);
+    const struct process_id process = {7, 70};
+    (void)state;
+    journal_receipt(j, process, 1, NOW_NS)->until_boot_ns = STOP_NEVER;
+    assert_false(journal_has_signaled(j, process));
+    journal_receipt(j, process, 0, NOW_NS)->until_boot_ns = STOP_NEVER;
+    assert_true(journal_has_signaled(j, process));
+    assert_false(journal_has_signaled(j, (struct process_id){7, 71}));
+    assert_true(journal_receipt(j, process, 0, NOW_NS)->until_boot_ns == STOP_NEVER);
+    assert_true(journal_receipt(j, process, 0, NOW_NS + 1)->until_boot_ns == 0);
+    free(j);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_late_plan_kills_before_the_next_grant),
+        cmocka_unit_test(test_cause_selects_the_signal),
+        cmocka_unit_test(test_reader_skips_unfinished_and_overwritten_orders),
+        cmocka_unit_test(test_receipt_covers_one_process_and_event),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
