@@ -45,7 +45,7 @@ void client_start(struct client *c, struct world *w, unsigned kinds)
     if (kinds >= 2 && c->mount == NULL && c->number + MOUNT_PROCESSES <= w->n_clients &&
         (kinds == 3 || world_chance(w, 500)))
         client_start_mount(c, w);
-    else if (kinds >= 1 && c->mount == NULL && world_chance(w, 600))
+    else if (kinds >= 1 && c->mount == NULL && !w->options.jobs && world_chance(w, 600))
         c->app = app_new(w, c->number, PATHS);
     else if (c->mount == NULL && !w->options.overlap && world_chance(w, 300))
         c->waits.ttl_ms = world_lasting(w, 400, 3000);
@@ -564,6 +564,8 @@ void client_think(struct world *w, struct client *c)
         return;
     if (c == w->probe.client)
         probe_act(w, c);
+    else if (w->options.jobs)
+        breaker_act(w, c->number);
     else if (c->waits.ttl_ms != 0 && (waits_are_pending(c) || has_level(w, LOCK_LEVEL_LIVENESS)))
         client_act_over_http(w, c);
     else if (world_is_quiet(w))

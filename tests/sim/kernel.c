@@ -4,7 +4,6 @@
 #include "fs/control/control.h"
 #include "fs/sys/blocked_threads.h"
 #include "fs/sys/exit_set.h"
-#include "fs/sys/job.h"
 #include "fs/sys/kernel_lookup.h"
 #include "fs/sys/open_files.h"
 #include "fs/sys/user_names.h"
@@ -141,10 +140,9 @@ bool process_lineage(struct process_table *t, struct process_id id, struct linea
     ret_lineage->n = ret_lineage->n_successors = 0;
     if (!process_alive(t, id))
         return false;
-    uint32_t parent = t->kernel->parent(t->kernel->arg, id.pid);
-    ret_lineage->ids[ret_lineage->n++] = id;
-    if (parent != 0)
-        ret_lineage->ids[ret_lineage->n++] = (struct process_id){parent, parent};
+    for (uint32_t pid = id.pid; pid != 0 && ret_lineage->n < LINEAGE_MAX;
+         pid = t->kernel->parent(t->kernel->arg, pid))
+        ret_lineage->ids[ret_lineage->n++] = (struct process_id){pid, pid};
     ret_lineage->n_successors = ret_lineage->n;
     return true;
 }
@@ -200,79 +198,6 @@ bool kernel_call_may_remove(uint32_t tid)
     return true;
 }
 
-int process_signal(struct process_id id, uint32_t uid, int number)
-{
-    (void)id;
-    (void)uid;
-    (void)number;
-    return -ESRCH;
-}
-
-/* Simulated processes have no children and receive no signals. */
-bool job_note_close(struct id_list *heirs, uint32_t tid, bool is_thorough)
-{
-    (void)heirs;
-    (void)tid;
-    (void)is_thorough;
-    return false;
-}
-
-struct job_origin job_origin_now(uint32_t pid)
-{
-    (void)pid;
-    return (struct job_origin){.ticks = 1, .session = 1};
-}
-
-uint64_t job_fork_stamp(void)
-{
-    return 0;
-}
-
-void job_search_begin(struct job_search *s, const struct lock_job *job, unsigned n_eligible)
-{
-    s->job = job;
-    s->n_eligible = n_eligible;
-}
-
-bool job_search_continue(struct job_search *s)
-{
-    return s->job != NULL;
-}
-
-struct process_id
-job_search_member(struct job_search *s, size_t index, struct job_origin *ret_since)
-{
-    *ret_since = s->job->origin;
-    return s->job->successors[index];
-}
-
-void job_search_clear(struct job_search *s)
-{
-    s->job = NULL;
-}
-
-struct process_id process_seen_now(uint32_t pid)
-{
-    return (struct process_id){pid, pid};
-}
-
-bool process_started_since(uint32_t pid, struct job_origin origin)
-{
-    return pid > origin.last_pid;
-}
-
-bool process_has_terminal(struct process_table *t, struct process_id id)
-{
-    return process_alive(t, id);
-}
-
-/* All processes belong to one job, and every exit counts as a kill. */
-struct process_job process_job_of(struct process_id id)
-{
-    (void)id;
-    return (struct process_job){1, 1};
-}
-
 struct process_entry {
     struct process_id id;
     unsigned n_refs;
@@ -311,14 +236,7 @@ bool process_entry_ended(const struct process_entry *p)
 
 enum process_end process_entry_end(const struct process_entry *p)
 {
-    (void)p;
-    return PROCESS_KILLED;
-}
-
-enum process_end process_end_of(struct process_id id)
-{
-    (void)id;
-    return PROCESS_KILLED;
+    return process_end_of(p->id);
 }
 
 /* Use numbers far above any real descriptor, because the mount calls close(2) on them. */

@@ -90,6 +90,7 @@ struct kernel {
     struct inflight *inflight;       /* Belongs to the current daemon. */
     LIST_HEAD(, fuse_req) requests;  /* The current daemon's requests; see libfuse.c. */
     struct kernel_inode *inodes;     /* uthash of inodes that still need a FORGET. */
+    struct task_table *tasks;        /* NULL without the option --jobs. */
     uint64_t last_unique;
     bool is_down; /* The daemon was killed, and no other one has taken its place yet. */
     void (*on_readable)(void *arg);              /* There is a message for the daemon. */

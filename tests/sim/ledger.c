@@ -837,6 +837,11 @@ static void tell_mounts(struct world *w,
 {
     const struct session_record *s = session_at(w->ledger, c->session_id);
     struct mount *sender = s != NULL ? s->mount : NULL;
+    if (w->options.jobs) {
+        for (unsigned i = 0; i < JOB_MOUNTS; i++)
+            sim_jobs_on_command(world_job_mount(w, i), effects, world_job_mount(w, i) == sender);
+        return;
+    }
     for (const struct lock_effect *e = effects->list; e < w->ledger->effects_end; e++) {
         struct mount *m = world_mount_of(w, e->owner);
         bool is_named = c->token != 0 && (c->token == e->token || c->token == e->fencing_token) &&

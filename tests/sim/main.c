@@ -56,6 +56,7 @@ static int usage(void)
             "           [--mounts]           all clients are mounts\n"
             "           [--gates]            with --mounts: a new daemon runs before it replays\n"
             "           [--lock-first]       with --mounts: lock a lease before any command\n"
+            "           [--jobs]             mounts with lost= and grace= run trees of processes\n"
             "           [--lasting]          slow disks and links that never recover\n"
             "           [--overlap]          writers and tree waiters against overlapping readers\n"
             "           [--reads]            bursts of reads from deposed leaders\n"
@@ -133,6 +134,8 @@ static bool arguments_parse(struct arguments *a, int argc, char **argv)
             a->options.gates = true;
         else if (strcmp(argv[i], "--lock-first") == 0)
             a->options.locks_first = true;
+        else if (strcmp(argv[i], "--jobs") == 0)
+            a->options.jobs = true;
         else if (strcmp(argv[i], "--lasting") == 0)
             a->options.lasting = true;
         else if (strcmp(argv[i], "--overlap") == 0)
@@ -189,6 +192,9 @@ static void mounts_add(struct mount_counts *t, const struct mount_counts *m)
     t->fenced += m->fenced;
     t->confirmed += m->confirmed;
     t->directories += m->directories;
+    t->jobs += m->jobs;
+    t->stopped_jobs += m->stopped_jobs;
+    t->killed_members += m->killed_members;
 }
 
 static void apps_add(struct app_counts *t, const struct app_counts *a)
@@ -328,6 +334,9 @@ static void totals_print(const struct totals *t)
            "%llu directories renamed or removed\n",
            (unsigned long long)t->mounts.threads, (unsigned long long)t->mounts.fenced,
            (unsigned long long)t->mounts.confirmed, (unsigned long long)t->mounts.directories);
+    printf("their jobs: %llu started, %llu stopped, %llu members killed\n",
+           (unsigned long long)t->mounts.jobs, (unsigned long long)t->mounts.stopped_jobs,
+           (unsigned long long)t->mounts.killed_members);
     printf("their daemons: %llu killed, %llu times another one went on, %llu locks kept, %llu "
            "times the mount ended\n",
            (unsigned long long)t->mounts.killed_daemons, (unsigned long long)t->mounts.gone_on,
@@ -350,6 +359,8 @@ static bool seed_run(struct arguments *a, uint64_t seed, struct world *w, struct
                w->failure);
         printf("once more, with a trace: tests/sim/run --seed %llu%s%s", (unsigned long long)seed,
                a->options.members ? " --members" : "", a->options.mounts ? " --mounts" : "");
+        if (a->options.jobs)
+            printf(" --jobs");
         if (a->options.gates)
             printf(" --gates");
         if (a->options.locks_first)

@@ -13,6 +13,7 @@ sim_exe = executable(
   fs_pure_sources,
   fs_logic_sources,
   files(
+    '../../fs/sys/job.c',
     '../../raftstore/base/records.c',
     '../model/fairness/oracle.c',
     'alarm.c',
@@ -30,6 +31,12 @@ sim_exe = executable(
     'faults.c',
     'files.c',
     'image.c',
+    'jobs/breaker.c',
+    'jobs/check.c',
+    'jobs/host.c',
+    'jobs/proc.c',
+    'jobs/program.c',
+    'jobs/task.c',
     'kernel.c',
     'ledger.c',
     'libfuse.c',
@@ -69,6 +76,8 @@ sim_exe = executable(
   link_args: [
     '-Wl,--wrap=read,--wrap=write,--wrap=version_text',
     '-Wl,--wrap=records_commit,--wrap=records_landing,--wrap=saved_check',
+    '-Wl,--wrap=proc_last_pid,--wrap=process_parent_of',
+    '-Wl,--wrap=process_count_threads,--wrap=process_leader_of,--wrap=process_list_children',
   ],
   dependencies: [
     wire_dep,
@@ -90,6 +99,7 @@ foreach name, args : {
   'sim-quick': ['--seeds', '101-104'],
   'sim-quick-members': ['--seeds', '41-42', '--members'],
   'sim-quick-mounts': ['--seeds', '33-35', '--mounts'],
+  'sim-quick-jobs': ['--seeds', '1-10', '--jobs'],
   'sim-quick-split-votes': ['--seeds', '911737-911737', '--lasting'],
   'sim-quick-distant-voter': ['--seeds', '9811829-9811829', '--lasting'],
   'sim-quick-missed-break': ['--seeds', '31000797-31000797'],
@@ -164,6 +174,14 @@ test(
   'sim-lock-first',
   sim_exe,
   args: ['--seeds', '1-12', '--mounts', '--lock-first'],
+  suite: ['sim', 'slow'],
+  timeout: 180,
+)
+test('sim-jobs', sim_exe, args: ['--seeds', '11-60', '--jobs'], suite: ['sim', 'slow'], timeout: 180)
+test(
+  'sim-jobs-gates',
+  sim_exe,
+  args: ['--seeds', '1-20', '--jobs', '--gates'],
   suite: ['sim', 'slow'],
   timeout: 180,
 )

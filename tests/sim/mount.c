@@ -2,6 +2,7 @@
 #include "tests/sim/mount_internal.h"
 
 #include "tests/sim/cable.h"
+#include "tests/sim/jobs/jobs.h"
 #include "tests/sim/outage.h"
 
 #include <stdio.h>
@@ -58,6 +59,8 @@ void mount_cut_off(struct mount *m)
     m->site.level = 0;
     outage_forget(m->site.world, m->site.number);
     mount_abandon_changes(m);
+    if (m->jobs != NULL)
+        sim_jobs_abort(m);
     for (unsigned i = 0; i < MOUNT_PROCESSES; i++)
         process_cut_off(&m->processes[i]);
 }
@@ -94,6 +97,8 @@ void mount_think(struct mount *m, unsigned process)
         m->asleep_ns = world_now_ns(w) + ns;
         m->awake_ns =
             clock_local_ns(m->asleep_ns, m->site.clock.drift_ppm, m->site.clock.offset_ns);
+    } else if (m->jobs != NULL) {
+        sim_jobs_think(m, process);
     } else {
         process_think(p);
     }
@@ -145,6 +150,8 @@ struct mount *mount_new(struct world *w, unsigned number)
     LIST_INIT(&m->kernel.requests);
     for (unsigned i = 0; i < MOUNT_PROCESSES; i++)
         process_init(&m->processes[i], m, i);
+    if (world_has_jobs(w))
+        sim_jobs_new(m);
     m->daemon->left = -1;
     m->site.on_step = keeper_step;
     m->site.step_arg = m;
@@ -166,6 +173,8 @@ void mount_stop(struct mount *m)
 void mount_free(struct mount *m)
 {
     mount_free_changes(m);
+    if (m->jobs != NULL)
+        sim_jobs_free(m);
     buf_deinit(&m->lost_leases);
     free(m->daemon);
     free(m);

@@ -4,6 +4,7 @@
 #include "fs/compat/core/features.h"
 #include "raftstore/client/internal.h"
 #include "raftstore/lock/resolve.h"
+#include "tests/sim/jobs/jobs.h"
 
 /* ---- The kernel's inodes ----------------------------------------------------------------- */
 
@@ -207,6 +208,8 @@ void mount_check_end(struct mount *m, const struct lock_table *t)
             world_fail(m->site.world, "process %u.%u still %s in the end", m->site.number, i,
                        process_is_in_call(p) ? "waits" : "holds a lock");
     }
+    if (m->jobs != NULL)
+        sim_jobs_check_end(m);
     if (m->mounted && TAILQ_EMPTY(&m->kernel.calls) && !LIST_EMPTY(&m->daemon->fs.handles))
         world_fail(m->site.world, "mount %u has a file open that was closed", m->site.number);
     if (m->mounted)

@@ -122,6 +122,7 @@ static void on_freed(struct call *c)
     libfuse_free(&m->kernel);
     records_close(m->daemon->records);
     m->daemon->records = NULL;
+    keeper_journal_free(&m->daemon->journal);
     keeper_next(m);
 }
 
@@ -210,6 +211,7 @@ static void start_client(struct mount *m, const char *host)
         .agent = "sim",
         .host = host,
         .session_ttl_ms = m->options.session_ttl_ms,
+        .grace_ms = m->options.grace_ms,
         .connect_timeout_ms = 300,
         .orders_changes = true,
         .events_session = true,
@@ -234,8 +236,8 @@ static void begin(struct mount *m, struct records *records)
     m->daemon->had_session = false;
     m->daemon->records = records;
     m->site.kernel = &m->kernel;
-    static struct job_journal journal; /* It stays empty without `lost=`. */
-    fs_init(&m->daemon->fs, &m->site.loop, &m->options, "", "/locks", host, records, &journal);
+    fs_init(&m->daemon->fs, &m->site.loop, &m->options, "", "/locks", host, records,
+            m->daemon->journal);
     m->kernel.inflight = inflight_new(&m->daemon->fs, DEVICE_FD);
     m->site.on_turn = on_turn;
     m->daemon->fs.namer.nonce = (uint32_t)world_below(m->site.world, UINT32_MAX);
@@ -263,6 +265,7 @@ void daemon_start(struct mount *m)
         world_fail(w, "mount %u can't have records", m->site.number);
         return;
     }
+    m->daemon->journal = keeper_journal_new();
     begin(m, records);
     if (m->daemon->client != NULL &&
         client_query(m->daemon->client, &query, 5000, false, on_root, m) < 0)

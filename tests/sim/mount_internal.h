@@ -17,7 +17,9 @@
 struct daemon {
     struct fs fs;
     struct records *records;
-    struct client *client; /* NULL if no daemon is running. */
+    struct job_journal *journal;
+    struct job_journal *left_journal; /* The journal when the daemon was killed, or NULL. */
+    struct client *client;            /* NULL if no daemon is running. */
     bool had_session;
     bool ending;         /* The run is over. */
     unsigned steps_left; /* Until the daemon is killed; 0 if no kill is planned. */
@@ -65,6 +67,9 @@ void daemon_free(struct mount *m);
 /* ---- mount_keeper.c ---- */
 
 #define STEPS_MAX 60u /* The usual argument of keeper_plan(). */
+struct job_journal *keeper_journal_new(void);
+/* Free a journal, if there is one, and clear the pointer. */
+void keeper_journal_free(struct job_journal **journal);
 void keeper_kill(struct mount *m);
 /* kernel.on_lock */
 void keeper_on_lock(void *mount);

@@ -17,6 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -56,6 +57,33 @@ static int copy_memory(const struct records *r)
         return -1;
     }
     return fd;
+}
+
+/* A run uses few of the journal's megabytes, which calloc() would clear. */
+struct job_journal *keeper_journal_new(void)
+{
+    struct job_journal *j =
+        mmap(NULL, sizeof *j, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    assert(j != MAP_FAILED);
+    return j;
+}
+
+void keeper_journal_free(struct job_journal **journal)
+{
+    if (*journal != NULL)
+        (void)munmap(*journal, sizeof **journal);
+    *journal = NULL;
+}
+
+static struct job_journal *copy_journal(const struct job_journal *from)
+{
+    struct job_journal *j = keeper_journal_new();
+    memcpy(j, from,
+           offsetof(struct job_journal, slots) +
+               MIN(from->n_orders, JOURNAL_ORDERS) * sizeof j->slots[0]);
+    memcpy(j->receipts, from->receipts,
+           MIN(from->n_receipts, JOURNAL_RECEIPTS) * sizeof j->receipts[0]);
+    return j;
 }
 
 /* The daemon touches every page of its read buffer when it starts, which would take a quarter of a
@@ -135,6 +163,7 @@ void keeper_kill(struct mount *m)
         m->daemon->deadline_boot_ns = client_info(m->daemon->client).session_deadline_boot_ns;
     m->incidents.n_deaths++;
     copy_landing(m->daemon);
+    m->daemon->left_journal = copy_journal(m->daemon->journal);
     m->daemon->left = copy_memory(m->daemon->records);
     if (m->daemon->left < 0)
         world_fail(w, "mount %u: there is no memory for a copy of its records", m->site.number);
@@ -183,6 +212,7 @@ static void drop_left(struct mount *m)
     if (m->daemon->left >= 0)
         (void)close(m->daemon->left);
     m->daemon->left = -1;
+    keeper_journal_free(&m->daemon->left_journal);
 }
 
 /* Fail the mount, as the supervisor does when no daemon can resume. */
@@ -286,6 +316,8 @@ static void on_next(struct call *c)
         return;
     }
     m->daemon->left = -1; /* The records now own the descriptor. */
+    m->daemon->journal = m->daemon->left_journal;
+    m->daemon->left_journal = NULL;
     m->site.is_dead = false;
     if (world_chance(w, 200))
         keeper_plan(m, STEPS_MAX); /* Kill the new daemon soon. */

@@ -334,13 +334,13 @@ static void node_bootstrap(struct node *n)
 }
 
 /* A third of the clusters start with mixed versions, and a restart may upgrade a node. Runs with
- * membership changes are excluded, because an old node could not join. */
+ * membership changes are excluded, because an old node could not join, and so are runs with jobs. */
 static void node_install(struct node *n)
 {
     const struct options *o = &n->world->options;
     struct random dice = {.state = o->seed * 64 + n->number};
-    bool is_old = !o->members && o->seed % 3 == 1 && (o->seed / 3 + n->number) % 2 == 0 &&
-                  n->number < n->world->n_voters;
+    bool is_old = !o->members && !o->jobs && o->seed % 3 == 1 &&
+                  (o->seed / 3 + n->number) % 2 == 0 && n->number < n->world->n_voters;
     n->level = is_old ? (uint32_t)random_below(&dice, LEVEL_NEWEST) : LEVEL_NEWEST;
     for (uint64_t i = 0; i < n->incarnation && n->level < LEVEL_NEWEST; i++)
         n->level = random_below(&dice, 3) != 0 ? n->level : LEVEL_NEWEST;

@@ -253,6 +253,7 @@ struct mount {
     size_t unlinked_state[ALL_PATHS];
     bool unlink_timed_out[ALL_PATHS]; /* The release of that unlink continues in the background. */
     struct process processes[MOUNT_PROCESSES];
+    struct sim_jobs *jobs; /* With the option --jobs, these run instead of `processes`. */
     struct mount_counts counts;
 };
 

@@ -16,6 +16,7 @@
 #include "raftstore/wire/pack.h"
 #include "tests/model/fairness/oracle.h"
 #include "tests/sim/app.h"
+#include "tests/sim/jobs/jobs.h"
 #include "tests/sim/mount.h"
 #include "tests/sim/outage.h"
 #include "tests/sim/serve.h"
@@ -284,6 +285,7 @@ struct options {
     unsigned nodes; /* 0 = 3 or 5, by seed. */
     bool members;   /* Change the membership, with two spare nodes. */
     bool mounts;    /* All clients are mounts, as far as there is room. */
+    bool jobs;      /* Mounts run jobs, and stop them after a loss (jobs/jobs.h). */
     bool reads;     /* Applications read in bursts from leaders that are deposed unawares. */
     bool overlap;   /* Writers and tree waiters compete with a stream of overlapping readers. */
 };

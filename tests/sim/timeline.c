@@ -160,7 +160,7 @@ void timeline_add(struct world *w, const struct lock_table *t, const struct lock
 {
     struct timeline *l = w->timeline;
     struct scan s = {.world = w, .table = t};
-    if (!has_mounts(w))
+    if (!has_mounts(w) || w->options.jobs)
         return;
     lock_list_prefix(t, bytes_str(""), bytes_str(""), visit_node, NULL, &s);
     lock_sessions(t, 0, visit_session, &s);

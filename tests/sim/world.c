@@ -80,6 +80,16 @@ bool world_locks_first(const struct world *w)
     return w->options.locks_first;
 }
 
+bool world_has_jobs(const struct world *w)
+{
+    return w->options.jobs;
+}
+
+struct mount *world_job_mount(const struct world *w, unsigned index)
+{
+    return w->clients[(size_t)index * MOUNT_PROCESSES].mount;
+}
+
 uint64_t world_lasting(struct world *w, uint64_t low, uint64_t high)
 {
     return w->stretch * world_between(w, low, high);
@@ -296,6 +306,11 @@ static void world_time_outs(struct world *w)
 /* Choose a few busy clients or dozens of them. In some runs they pause between requests. */
 static void world_clients(struct world *w)
 {
+    if (w->options.jobs) {
+        w->n_clients = JOB_MOUNTS * MOUNT_PROCESSES + 1;
+        w->pace = 1;
+        return;
+    }
     bool crowd = world_chance(w, 200) && !w->options.overlap;
     w->n_clients = (unsigned)(crowd ? world_between(w, 2 * CLIENTS_FEW, CLIENTS_MANY)
                                     : world_between(w, 4, CLIENTS_FEW));
@@ -328,7 +343,7 @@ static void world_init(struct world *w, const struct options *o)
         w->healed = true;
     }
     unsigned kinds = (unsigned)world_below(w, 3);
-    if (o->mounts)
+    if (o->mounts || o->jobs)
         kinds = 3;
     if (o->overlap)
         kinds = 0;
@@ -454,7 +469,7 @@ bool world_run(struct world *w, const struct options *o)
     }
     if (!w->failed)
         check_end(w);
-    if (!w->failed && w->stays_degraded && !o->overlap)
+    if (!w->failed && w->stays_degraded && !o->overlap && !o->jobs)
         run_probe(w);
     if (w->failed)
         check_print(w);

@@ -1,0 +1,130 @@
+/* Starts and retires the jobs of one mount, and delivers the mount's signals to them. */
+#include "tests/sim/jobs/job.h"
+
+#include <signal.h>
+#include <stdlib.h>
+
+#define STEPS_OF_A_STOP 8u
+
+static bool is_alive(void *arg, uint32_t pid)
+{
+    const struct mount *m = arg;
+    return task_is_alive(task_find(&m->jobs->tasks, pid));
+}
+
+static uint32_t parent_of(void *arg, uint32_t pid)
+{
+    const struct mount *m = arg;
+    const struct task *t = task_find(&m->jobs->tasks, pid);
+    return t != NULL && t->parent != NULL ? t->parent->pid : 0;
+}
+
+static void on_signal(struct task *t, int number)
+{
+    struct mount *m = t->table->kernel->arg;
+    struct world *w = m->site.world;
+    struct sim_job *j = t->job;
+    bool is_first = t->signaled_ns == 0;
+    world_trace(w, "task %u.%u: signal %d", m->site.number, t->pid, number);
+    sim_job_check_signal(t, number);
+    if (j == NULL)
+        return;
+    m->counts.stopped_jobs += !j->was_signaled;
+    m->counts.killed_members += number == SIGKILL && task_is_running(t);
+    j->was_signaled = true;
+    if (is_first)
+        t->signaled_ns = world_now_ns(w);
+    if (j->signaled_ns == 0 && t != j->helper)
+        j->signaled_ns = world_now_ns(w);
+    if (number == SIGKILL)
+        task_exit(t, PROCESS_KILLED);
+    else if (is_first && task_is_running(t))
+        program_on_term(t);
+    if (world_chance(w, 50))
+        keeper_plan(m, STEPS_OF_A_STOP);
+}
+
+void sim_jobs_new(struct mount *m)
+{
+    struct world *w = m->site.world;
+    m->jobs = xcalloc(1, sizeof *m->jobs);
+    m->jobs->tasks = (struct task_table){
+        .kernel = &m->kernel, .on_signal = on_signal, .on_exit = program_on_exit};
+    m->kernel.tasks = &m->jobs->tasks;
+    m->kernel.is_alive = is_alive;
+    m->kernel.parent = parent_of;
+    m->options.lost_signal = SIGTERM;
+    m->options.grace_ms = world_lasting(w, 300, 1200);
+    /* A call must often time out before its lease expires. */
+    m->options.ttl_ms = world_lasting(w, 500, 1500);
+    m->options.timeout_ms = world_lasting(w, 200, 1000);
+    m->options.files = m->options.persist = false;
+    m->options.keep = world_chance(w, 300);
+}
+
+static void retire(struct sim_job *j)
+{
+    for (unsigned i = 0; i < MOUNT_PROCESSES; i++) {
+        if (j->mount->jobs->slots[i] == j)
+            j->mount->jobs->slots[i] = NULL;
+    }
+    /* The bystanders keep running, so that a late signal to them is detected. */
+    j->manager->job = j->early_child->job = NULL;
+    LIST_REMOVE(j, link);
+    free(j);
+}
+
+void sim_jobs_abort(struct mount *m)
+{
+    struct sim_job *j, *next;
+    task_table_abort(&m->jobs->tasks);
+    LIST_FOREACH_SAFE(j, &m->jobs->all, link, next)
+        retire(j);
+}
+
+void sim_jobs_free(struct mount *m)
+{
+    task_table_deinit(&m->jobs->tasks);
+    free(m->jobs);
+}
+
+static bool is_over(const struct sim_job *j)
+{
+    for (unsigned i = 0; i < j->n_locks; i++) {
+        if (j->locks[i].token != 0 && j->locks[i].ended_ns == 0)
+            return false;
+    }
+    return sim_job_has_exited(j);
+}
+
+void sim_jobs_think(struct mount *m, unsigned slot)
+{
+    struct world *w = m->site.world;
+    struct sim_job *j, *next;
+    LIST_FOREACH_SAFE(j, &m->jobs->all, link, next) {
+        sim_job_check_progress(j);
+        if (is_over(j))
+            retire(j);
+    }
+    j = m->jobs->slots[slot];
+    if (j != NULL && !sim_job_has_exited(j)) {
+        program_think(j);
+    } else if (!world_is_quiet(w) && m->site.level >= LOCK_LEVEL_PINS) {
+        j = m->jobs->slots[slot] = xcalloc(1, sizeof *j);
+        j->mount = m;
+        LIST_INSERT_HEAD(&m->jobs->all, j, link);
+        m->counts.jobs++;
+        program_start(j);
+    }
+}
+
+const char *sim_jobs_pick_lock(struct world *w, uint64_t *ret_token)
+{
+    const struct mount *m = world_job_mount(w, (unsigned)world_below(w, JOB_MOUNTS));
+    const struct sim_job *j = m->jobs->slots[world_below(w, MOUNT_PROCESSES)];
+    const struct sim_lock *l = j != NULL ? &j->locks[world_below(w, TASK_FILES)] : NULL;
+    if (l == NULL || l->token == 0 || l->ended_ns != 0)
+        return NULL;
+    *ret_token = l->token;
+    return l->name;
+}
