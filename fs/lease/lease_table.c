@@ -390,7 +390,7 @@ void leases_observed(
         bool is_capped = is_same_session && known.cap_boot_ns != 0 && known.cap_ttl_ms != 0 &&
                          known.cap_ttl_ms <= ttl_ms;
         bool is_unchanged =
-            known.ttl_ms + h->grace_ms == ttl_ms && (is_same_session || start_ns >= known.stamp_ns);
+            known.ttl_ms == ttl_ms && (is_same_session || start_ns >= known.stamp_ns);
         if ((is_capped || is_unchanged) && estimate_ns < known.until_boot_ns)
             return;
         if (start_ns > known.stamp_ns)
