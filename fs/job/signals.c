@@ -26,7 +26,10 @@ static long follow(struct stopping *s, const struct member *m, uint32_t tid, siz
         struct stop_order order = m->order;
         order.process = process_seen_now(children.ids[i]);
         order.since = (struct job_origin){0};
-        if ((known == NULL || known->state == MEMBER_DONE || known->job != m->job) &&
+        /* The search for a later loss may have found the child first. */
+        if ((known == NULL || known->state == MEMBER_DONE || known->job != m->job ||
+             (stop_plan_is_final(&order.plan) &&
+              known->order.plan.kill_boot_ns > order.plan.kill_boot_ns)) &&
             (m->order.since.ticks == 0 ||
              process_started_since(order.process.pid, m->order.since)) &&
             process_signal(order.process, 0, 0) != -ESRCH)
