@@ -124,6 +124,9 @@ void lease_job_end(struct lease *h)
 struct lock_job lease_job_describe(struct lease *h)
 {
     lease_job_update(h);
+    /* After a pause or a restart, the timer of the loss can precede this overdue one. */
+    if (h->job.timer.armed && h->job.timer.due_ns <= clock_boot_ns(clock_system()))
+        settle(h);
     return describe(h);
 }
 

@@ -171,15 +171,18 @@ static bool examine_queue(struct job_search *s)
 static struct job_process *find_ancestor(struct job_search *s)
 {
     const struct lock_job *job = s->job;
-    bool is_lease = job->n_holders > 0;
+    bool is_lease = job->n_holders > 0, is_passed = true;
     for (unsigned i = 1; i < s->n_eligible && !(is_lease && s->members.n > 0); i++) {
         struct job_process *p = find_running(s, job->successors[i]);
+        /* A process that has failed since the loss is not a helper. */
+        is_passed = is_passed && i < job->n_holders &&
+                    process_end_of(job->successors[i - 1]) == PROCESS_ENDED_WELL;
         if (p == NULL)
             continue;
         bool holds = s->members.n == 0 && has_descriptor(s, p, 0);
         for (size_t k = 0; !holds && k < s->members.n; k++)
             holds = has_descriptor(s, p, s->members.ids[k]);
-        if (i < job->n_holders || (holds && !p->descriptors.is_hidden))
+        if (is_passed || (holds && !p->descriptors.is_hidden))
             return p;
         /* Hidden descriptors are no evidence against a service such as cron(8) or sshd(8). */
         if (holds || is_lease)
