@@ -118,6 +118,9 @@ static bool order_members(struct stopping *s, const struct pending_search *p)
     bool is_reached = false;
     if (order.process.pid != 0 && order.process.pid != s->search.holder)
         return false;
+    /* A later loss of an offered lock names the job by the acquiring process, which may be a helper. */
+    if (order.process.pid != 0)
+        members_join(s, order.job, p->successors[0].pid);
     for (size_t i = 0; i < s->search.members.n; i++) {
         order.process = job_search_member(&s->search, i, &order.since);
         member_order(s, order);
