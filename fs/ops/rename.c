@@ -49,7 +49,8 @@ static bool is_held(const struct lease_change *a)
 /* Release the lease under either name, unless it must expire because its job is in its grace period. */
 static void give_up(const struct lease_change *a)
 {
-    struct lease *h = a->lease;
+    /* A replayed call has no `lease` if the new daemon has already followed the rename. */
+    struct lease *h = leases_find(&a->request.fs->leases, a->token);
     if (h != NULL && h->state == LEASE_LIVE)
         lease_report(h, loss_cause(LOSS_UNCONFIRMED));
     if (h == NULL || !h->lost || h->grace_ms == 0)
