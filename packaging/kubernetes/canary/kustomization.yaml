@@ -10,7 +10,7 @@ resources:
 - ../gateway
 images:
 - name: .*holdfast
-  newTag: 0.7.0 # The version to try.
+  newTag: 0.8.0 # The version to try.
 patches:
 - target: {kind: Deployment}
   patch: |
