@@ -74,6 +74,11 @@ class Release:
             return self.e2e / "fs" / f"{name.partition('.')[0]}.py"
         return next(self.e2e.glob(f"**/case_{name}.py"), self.e2e / f"case_{name}.py")
 
+    def python(self, *arguments: object) -> list[str]:
+        """Return the command for a script.  From 0.7.0 on, a release has a launcher that sets its module path."""
+        launcher = self.e2e.parent / "python"
+        return [str(launcher), *map(str, arguments)] if launcher.exists() else python(*arguments)
+
     def arrange(self, current: Path, old: str | None) -> Path:
         """Return a directory with the layout of the release's build and links to the programs under test.
 
@@ -112,9 +117,10 @@ class OldTest:
 
     def command(self) -> list[str]:
         if not self.name.startswith("fs_"):
-            return python(self.release.script(self.name), self.build)
+            return self.release.python(self.release.script(self.name), self.build)
         # The release's runner selects by substring.  The dot keeps fs_flock from selecting fs_flock_diff.
-        return python(self.release.e2e / "fs" / "run", self.build, self.name if "." in self.name else self.name + ".")
+        pattern = self.name if "." in self.name else self.name + "."
+        return self.release.python(self.release.e2e / "fs" / "run", self.build, pattern)
 
     def job(self, current: Path) -> Job:
         env = {"HOLDFAST_TEST_OMIT": " ".join(self.omit),  # These two are for substitutions.toml.

@@ -53,6 +53,8 @@ ARCHIVES = {
                          {"file": b"text\n"}, ["dir"], "lease"),
     "7b647ed9": Contents("jobs/renamed/job1", "api/semaphore", 1798786667170040, [f"local {i}" for i in range(1, 4)],
                          {"file": b"text\n"}, ["dir"], "lease"),
+    "def8b454": Contents("jobs/renamed/job1", "api/semaphore", 1798881457831252, [f"local {i}" for i in range(1, 4)],
+                         {"file": b"text\n"}, ["dir"], "lease"),
 }
 
 
