@@ -17,6 +17,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import Failed, boot_ns, check, equal, run_case, wait_for  # noqa: E402
 from proxy import Relay  # noqa: E402
+from scheduling import is_daemon  # noqa: E402
 
 SECONDS = 60  # Patience; nothing here is measured.
 
@@ -69,6 +70,7 @@ def realtime(*pids):
     Some guarantees have a margin of milliseconds: a holder is notified 5 ms plus 1/128 of the TTL before its lock
     can be granted again.  With this priority, other load on the machine cannot use up the margin."""
     for pid in pids:
+        check(not is_daemon(pid), f"process {pid} is a daemon: use give_service_weight() instead of realtime()")
         for thread in os.listdir(f"/proc/{pid}/task"):
             try:
                 os.sched_setscheduler(int(thread), os.SCHED_FIFO, os.sched_param(1))

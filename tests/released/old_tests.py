@@ -40,13 +40,14 @@ class Release:
     def __init__(self, version: str, built: Path):
         self.version = version
         self.built = built
-        download = TESTS / "e2e" / "lib" / "download.py"
-        digest = hashlib.sha256((HERE / "substitutions.toml").read_bytes() + download.read_bytes()).hexdigest()
+        added = [TESTS / "e2e" / "lib" / name for name in ("download.py", "scheduling.py")]
+        digest = hashlib.sha256(b"".join(map(Path.read_bytes, (HERE / "substitutions.toml", *added)))).hexdigest()
         copy = built / f"adapted-{digest[:8]}"
         if not copy.exists():
             with tempfile.TemporaryDirectory(dir=built) as work:
                 self.e2e = shutil.copytree(built / "source", Path(work, "new"), symlinks=True) / "tests" / "e2e"
-                shutil.copy(download, self.e2e / "lib")
+                for module in added:
+                    shutil.copy(module, self.e2e / "lib")
                 self.substitute()
                 Path(work, "new").rename(copy)
         self.e2e = copy / "tests" / "e2e"

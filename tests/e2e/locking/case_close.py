@@ -7,8 +7,8 @@ import os
 import signal
 import struct
 
-from case_run import realtime
 from cluster import check, equal, run_case
+from scheduling import give_service_weight
 
 ROUNDS = 150  # Per kind of lock.
 EX, SH, NB, UN = fcntl.LOCK_EX, fcntl.LOCK_SH, fcntl.LOCK_NB, fcntl.LOCK_UN
@@ -124,7 +124,7 @@ def main(t):
     cluster = t.cluster(3).start()
     a, b, c = (cluster.mount(name, options=f"timeout=60s,session_ttl=10m,host=host-{name}") for name in "abc")
     # A nonblocking request waits only 200 ms for the holder's mount to report that the file was closed.
-    realtime(*(node.process.pid for node in cluster.nodes.values()), *(mount.daemon() for mount in (a, b, c)))
+    give_service_weight(*(node.process.pid for node in cluster.nodes.values()), *(m.daemon() for m in (a, b, c)))
     for name, lock in KINDS.items():
         other = Neighbour(c, name, lock)
         close_releases_the_lock(a, other, name, lock)

@@ -10,6 +10,7 @@ import sys
 from case_run import SECONDS, flock_free, realtime, state, try_all
 from cluster import boot_ns, check, equal, run_case, wait_for
 from run_command.case_run_grace import STUBBORN, check_order, taker
+from scheduling import give_service_weight
 
 # Takes the lock argv[2] in the way that argv[3] names.  With "child", a child keeps the descriptor open.
 LOCK = r"""
@@ -24,7 +25,7 @@ if sys.argv[3] == "child":
 
 def mount(bench, name, options):
     m = bench.cluster.mount(name, options=f"ttl=3s,keep,session_ttl=3s,timeout=60s,host=cut-off,{options}")
-    realtime(m.process.pid, m.daemon())  # Later daemons inherit the supervisor's priority.
+    give_service_weight(m.process.pid, m.daemon())
     return m
 
 
