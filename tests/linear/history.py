@@ -6,6 +6,7 @@ the CLOCK_MONOTONIC of the one machine in nanoseconds first; lines of one client
     NS i CLIENT N KIND LOCK key=value...    client CLIENT invokes its operation N
     NS r CLIENT N OUTCOME key=value...      and is answered
     NS x CLIENT                             its process was ended (by kill -9) from now on
+    NS g MOUNT                              the mount has grace=, so its leases have a lock-delay
     NS f begin|end|once FAULT text...       a fault
 
 A line is written before the operation begins (i), or with the time at which it returned (r), which
@@ -103,6 +104,7 @@ class History:
         self.ops = []
         self.faults = []
         self.ends = {}  # Client: when its process was killed.
+        self.grace_mounts = set()
         self.problems = []
         self.drift = drift
         self.open = {}
@@ -123,6 +125,8 @@ class History:
                 self.open.pop((words[2], int(words[3]))).answer(ns, words[4], pairs(words[5:]))
             elif what == "x":
                 self.ends[words[2]] = ns
+            elif what == "g":
+                self.grace_mounts.add(words[2])
             elif what == "f":
                 self.fault(ns, words[2], words[3], " ".join(words[4:]))
             else:
@@ -213,6 +217,8 @@ def read(directory, drift=0.0):
     h.ops.sort(key=lambda op: op.inv)
     for i, op in enumerate(h.ops):
         op.id = i
+        if op.kind == "acquire" and op.ttl and op.keys.get("at") in h.grace_mounts:
+            op.keys["lock_delay"] = "1"
     return h
 
 
@@ -236,6 +242,9 @@ class Writer:
     def answer(self, client, n, outcome, ns=None, **keys):
         more = "".join(f" {k}={v}" for k, v in keys.items() if v is not None)
         self.put(f"{ns or self.now()} r {client} {n} {outcome}{more}")
+
+    def has_grace(self, mount):
+        self.put(f"{self.now()} g {mount}")
 
     def ended(self, client):
         self.put(f"{self.now()} x {client}")

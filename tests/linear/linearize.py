@@ -51,6 +51,7 @@ class Config(NamedTuple):
     holds: tuple   # Of Hold, in the order of their grants.
     highest: int   # Token.
     done: frozenset  # Ids of pending operations that have taken effect.
+    delayed: frozenset = frozenset()  # The locks whose latest hold expired with a lock-delay.
 
 
 class Verdict(NamedTuple):
@@ -188,7 +189,7 @@ class Search:
             lock = op.to or op.lock
             if any(self.conflicts(h, op, lock) and self.owner_fits(h, op) for h in c.holds):
                 return True
-            return not op.owner and any(self.waits_before(c, w, op) for w in self.waiters)
+            return not op.owner and (lock in c.delayed or any(self.waits_before(c, w, op) for w in self.waiters))
         if op.why == "gone":
             return self.find(c, op) is None
         return True  # Lost: the mount's own judgement.  Never: nothing happened.
@@ -228,7 +229,8 @@ class Search:
 
     def finish(self, c, op, holds, highest=None):
         highest = c.highest if highest is None else highest
-        return self.settle(Config(tuple(holds), highest, c.done | {op.id}))
+        delayed = c.delayed and c.delayed - {h.lock for h in holds}
+        return self.settle(Config(tuple(holds), highest, c.done | {op.id}, delayed))
 
     def drop(self, c, h, stack):
         """Configurations without this hold."""
@@ -240,7 +242,8 @@ class Search:
                     still = [x for x in d.holds if x.grant == h.grant and x.lock == h.lock]
                     out += self.drop(d, still[0], stack) if still else [d]
         if not out and self.can_end(c, h):
-            out.append(self.settle(c._replace(holds=tuple(x for x in c.holds if x != h))))
+            delayed = c.delayed | {h.lock} if "lock_delay" in self.by_id[h.grant].keys else c.delayed
+            out.append(self.settle(c._replace(holds=tuple(x for x in c.holds if x != h), delayed=delayed)))
         for op in self.lost:  # It may have gone to another name.
             if op.kind == "rename" and op.id not in c.done and self.means(h, op) and op.to != h.lock:
                 out += self.act(c, op, stack)
@@ -320,7 +323,7 @@ class Search:
                 self.given.get(token, grant) not in (grant, grant.client):
             return []
         holds = c.holds[:i] + (c.holds[i]._replace(token=token),) + c.holds[i + 1:]
-        return [self.settle(Config(holds, max(c.highest, token), c.done))]
+        return [self.settle(Config(holds, max(c.highest, token), c.done, c.delayed))]
 
     def candidates(self, c, fits):
         """Acquires (and lost renames) that may take effect now: the known first, then the lost

@@ -124,7 +124,7 @@ class Client:
         n = self.w.invoke(self.name, "acquire", lock, by="native", ttl_ms=self.ttl_ms)
         r = self.command("acquire", lock, f2=1, f7=self.name.encode(), f9=2, f13=self.ttl_ms)
         token = r["token"] if isinstance(r, dict) else None
-        if not self.finish(n, r, {"conflict": "held"}, token=token):
+        if not self.finish(n, r, {"conflict": "held", "delayed": "held"}, token=token):
             stopping.wait(self.random.uniform(0.0, 0.05))
             return
         for _ in range(self.random.choice((0, 0, 1, 3))):

@@ -6,6 +6,7 @@ import shutil
 import signal
 import struct
 import subprocess
+import sys
 import tempfile
 import time
 
@@ -20,6 +21,7 @@ STYLES = ("oexcl", "flock", "fcntl", "mkdir", "link", "rename", "file", "inode")
 N_LOCKS = {"oexcl": 6, "flock": 4, "fcntl": 3, "mkdir": 3, "link": 3, "rename": 2, "http": 4,
            "native": 3, "keeper": 4, "file": 3, "inode": 1, "run": 3}
 MOUNTS = ("a", "b", "c")
+SIGNALING_MOUNT, SIGNALING_OPTIONS = "c", "lost=TERM,grace=1s,"
 FIRST_UID = 30000
 FIRST_RUN_UID = 29000
 CLIENT_PORT, RAFT_PORT = 7100, 7000
@@ -28,6 +30,13 @@ DISK_MIB = 96
 
 def lock_name(style, i):
     return f"{style}{i}/key" + (".lock" if style == "mkdir" else "")
+
+
+def isolate():
+    """Restart the script under tests/isolate, so that the signals of lost= can reach no other process."""
+    if "HOLDFAST_TEST_HIDDEN" not in os.environ:
+        program = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "isolate")
+        os.execv(program, [program, "--disk", sys.executable, *sys.orig_argv[1:]])
 
 
 class Clock:
@@ -56,7 +65,8 @@ def join_env(*parts):
 
 
 class Rig:
-    def __init__(self, test, options):
+    def __init__(self, test, options, signaling_mount=None):
+        self.signaling_mount = signaling_mount
         self.t = test
         self.options = options
         self.rng = random.Random(options.seed)
@@ -94,6 +104,8 @@ class Rig:
             os.chmod(path, os.stat(path).st_mode | 0o111)
             path = os.path.dirname(path)
         self.events = Writer(os.path.join(self.directory, "events.hist"), time.monotonic_ns)
+        if self.signaling_mount:
+            self.events.has_grace("mnt-" + self.signaling_mount)
 
     def start(self):
         """Nodes, mounts, gateways and clients."""
@@ -113,6 +125,7 @@ class Rig:
             self.c.mounts[m] = lib.Mount(
                 self.c, m, list(self.c.nodes.values()),
                 f"ttl={self.ttl_ms}ms,timeout=3s,session_ttl={o.session_ttl}ms," +
+                (SIGNALING_OPTIONS if m == self.signaling_mount else "") +
                 (f"tls={tls}" if tls else f"host=host-{m}"),
                 self.host["mount-" + m], join_env(self.clocks["mount-" + m].env))
             self.mount_state[m] = "up"
@@ -352,6 +365,11 @@ class Rig:
                  lambda: not any(p.expected and p.alive() for p, _, _ in self.workers))
         self.tend()
 
+    def has_lost_a_lock(self, p):
+        """Return whether the signaling mount has logged a loss of this process, which it may then kill."""
+        log = self.c.mounts[self.signaling_mount].process.text() if self.signaling_mount else ""
+        return any(' lost" ' in line and line.endswith(f" pid={p.pid}") for line in log.splitlines())
+
     def stop_clients(self):
         for p, _, _ in self.workers:
             p.signal(15)
@@ -359,7 +377,8 @@ class Rig:
             p.signal(15)
         for p in [w[0] for w in self.workers] + self.helpers:
             code = p.wait(40)
-            check(code in (0, 3), f"{p.name} ended with {code}: {p.text()[-500:]}")
+            check(code in (0, 3) or code == -9 and self.has_lost_a_lock(p),
+                  f"{p.name} ended with {code}: {p.text()[-500:]}")
         self.workers, self.helpers = [], []
 
     def kill_clients(self):

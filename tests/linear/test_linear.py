@@ -72,6 +72,21 @@ class Hand(unittest.TestCase):
             7 r b 2 ok token=2
             8 r a 2 ok""")
 
+    def test_lock_delay_explains_a_refusal_only_after_an_expiry(self):
+        text = """
+            0 i a 1 acquire k by=oexcl ttl_ms=1000%s
+            2 r a 1 ok token=1%s
+            1100 i b 1 read k by=oexcl
+            1101 r b 1 ok tokens=
+            1102 i b 2 acquire k by=oexcl ttl_ms=1000
+            1103 r b 2 refused why=held"""
+        release = "\n1060 i a 3 release k by=oexcl token=%d\n1061 r a 3 ok"
+        grant = "\n1050 i a 2 acquire k by=oexcl ttl_ms=1000\n1051 r a 2 ok token=2"
+        self.good(text % (" lock_delay=1", ""))
+        self.bad(text % ("", ""), ("b", 2))
+        self.bad(text % (" lock_delay=1", release % 1), ("b", 2))
+        self.bad(text % (" lock_delay=1", grant + release % 2), ("b", 2))
+
     def test_double_grant(self):
         self.bad("""
             0 i a 1 acquire k by=oexcl ttl_ms=1000

@@ -10,7 +10,8 @@ import struct
 OP = {"session-open": 1, "keepalive": 2, "session-close": 3, "acquire": 4, "renew": 6,
       "release": 7, "note": 9, "break": 10, "mkdir": 11, "rename": 15, "write": 21, "remove": 22}
 CODE = {0: "ok", 1: "queued", 2: "conflict", 3: "timeout", 4: "canceled", 5: "deadlock",
-        6: "no session", 7: "not held", 8: "not owner", 9: "limit", 10: "invalid", 19: "session ended"}
+        6: "no session", 7: "not held", 8: "not owner", 9: "limit", 10: "invalid", 17: "delayed",
+        19: "session ended"}
 FAILURE = {0: "UNKNOWN", 1: "NOT_LEADER", 2: "BUSY", 3: "BAD_REQUEST", 4: "NO_QUORUM",
            5: "VERSION", 6: "NOT_FOUND", 7: "SHUTTING_DOWN", 8: "REFUSED", 9: "DENIED"}
 ROLE = {0: "standby", 1: "voter", 2: "spare"}
