@@ -236,19 +236,26 @@ def racing(options="", other_options=None, gate_class=RequestGate, mount_class=M
             node.close()
 
 
-@contextlib.contextmanager
 def paused_supervisor(mount):
     """Keep the supervisor from replacing the daemon, which it does near a deadline if the host is slow.
 
     This uses ptrace(2), because SIGSTOP would pause the daemon too."""
-    pid = mount.process.pid
+    return paused(mount.process.pid)
+
+
+@contextlib.contextmanager
+def paused(pid):
+    """Pause the main thread of a process without notifying its parent."""
     syscall("ptrace", PTRACE_SEIZE, pid, None, None)
     syscall("ptrace", PTRACE_INTERRUPT, pid, None, None)
     os.waitpid(pid, 0)
     try:
         yield
     finally:
-        syscall("ptrace", PTRACE_DETACH, pid, None, None)
+        try:
+            syscall("ptrace", PTRACE_DETACH, pid, None, None)
+        except ProcessLookupError:
+            os.waitpid(pid, 0)  # The parent cannot reap a killed process before its tracer has.
 
 
 def attempt(call, *args):
