@@ -1,11 +1,10 @@
-"""A lost lock or a shutdown stops every member of a job and no bystander, in random trees and real programs.
+"""A loss or the end of a mount stops every member of a job and no bystander, in random trees and real programs.
 
 HOLDFAST_TEST_TREES sets the number of random trees for each event."""
 import contextlib
 import fcntl
 import os
 import shlex
-import shutil
 import signal
 import subprocess
 import sys
@@ -14,31 +13,19 @@ import time
 from pathlib import Path
 
 import process_trees
-from case_run import realtime
 from cluster import wait_for
-from fs_survives import kill
 from mountlib import free_ports
 from races import SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, racing
-from run_command.terminal_job import status_of
+from scheduling import give_service_weight
 from seed import SEED, rng
+from stopping_jobs import crash, is_working, status_of, systemd
 
-# seconds: 60
+# seconds: 75
 OPTIONS = None
 BATCH = 4 if "HOLDFAST_TEST_SLOW" in os.environ else 14
 N_TREES = int(os.environ.get("HOLDFAST_TEST_TREES", BATCH))
-SIGKILL_BIT = 1 << (signal.SIGKILL - 1)
-GRACE = "lost=TERM,grace=1s,allow_other"
+GRACE = "lost=TERM,grace=2s,allow_other"
 SHORT_TTLS = f"{SHORT_SESSION},ttl={SHORT_TTL_MS}ms"
-
-
-def is_working(pid):
-    """Return false if the process runs no more of its code: each thread is exiting, or has SIGKILL pending."""
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        for thread in os.listdir(f"/proc/{pid}/task"):
-            status = status_of(f"{pid}/task/{thread}")
-            if "VmSize" in status and not (int(status["ShdPnd"], 16) | int(status["SigPnd"], 16)) & SIGKILL_BIT:
-                return True
-    return False
 
 
 class Tree(contextlib.ExitStack):
@@ -46,7 +33,7 @@ class Tree(contextlib.ExitStack):
 
     def __init__(self, race, name, argv, n_lines):
         super().__init__()
-        self.name, self.is_leftover = name, False
+        self.name, self.locks = name, ["job"]
         self.host, self.other = race.hosts()
         self.log = Path(self.enter_context(tempfile.NamedTemporaryFile()).name)
         self.root = subprocess.Popen([*argv, self.host.path("job"), self.log], start_new_session=True,
@@ -67,16 +54,16 @@ class Tree(contextlib.ExitStack):
                 os.kill(pid, signal.SIGKILL)
         self.root.wait()
 
-    def take_over(self):
-        fcntl.flock(self.other.open("job", os.O_RDWR | os.O_CREAT), fcntl.LOCK_EX)
+    def take_over(self, lock):
+        fcntl.flock(self.other.open(lock, os.O_RDWR | os.O_CREAT), fcntl.LOCK_EX)
         working = self.working_members()
-        assert not working, f"{self.name}: {working} still run after the next grant"
+        assert not working, f"{self.name}: {working} still run after the next grant of {lock}"
 
 
 def random_tree(race, seed):
-    way, _, n_lines = process_trees.plan(seed)
+    way, holder, n_lines = process_trees.plan(seed)
     tree = Tree(race, f"seed {seed} ({way})", [sys.executable, "-IS", process_trees.__file__, str(seed)], n_lines)
-    tree.is_leftover = way == "leftover lease"
+    tree.locks = [] if way == "leftover lease" else ["job", "job.2"] if holder.second_way else ["job"]
     return tree
 
 
@@ -102,7 +89,7 @@ def check_trees(event, options, cause, first_seed):
             trees = [stack.enter_context(tree) for tree in real_trees(race)] if begin == 0 else []
             trees += [stack.enter_context(random_tree(race, seed)) for seed in seeds[begin:begin + BATCH]]
             if begin // BATCH % 3 == 2:
-                kill(race.mounts[0])
+                crash(race.mounts[0])
                 race.settle()
             cause(race, trees)
             time.sleep(WINDOW_S)
@@ -111,8 +98,8 @@ def check_trees(event, options, cause, first_seed):
 
 
 def check_next_holders(race, trees, cause):
-    realtime(race.mounts[0].daemon(), race.mounts[0].process.pid)  # The next daemon inherits the supervisor's.
-    takers = [race.queue(tree.take_over) for tree in trees if not tree.is_leftover]
+    give_service_weight(race.mounts[0].daemon(), race.mounts[0].process.pid)
+    takers = [race.queue(tree.take_over, lock) for tree in trees for lock in tree.locks]
     cause()
     try:
         for taker in takers:
@@ -128,8 +115,11 @@ def test_partition_stops_the_job_before_the_next_grant():
 
 def test_break_stops_the_job_after_the_grace_period():
     def cause(race, trees):
+        takers = [race.queue(tree.take_over, lock) for tree in trees for lock in tree.locks[1:]]
         for tree in trees:
             race.break_lock(tree.host, "job")
+        for taker in takers:
+            taker.returned()
         for tree in trees:
             wait_for(f"the end of {tree.name}", 60, lambda: not tree.working_members())
 
@@ -168,27 +158,20 @@ def test_crash_between_the_signals_of_a_break_hides_no_member():
                     wait_for(f"the end of {tree.name}", 60, lambda: not tree.working_members())
 
 
-@contextlib.contextmanager
-def systemd(script):
-    """Make new mounts believe that systemd runs, and that this script is systemctl."""
-    path = os.environ["PATH"]
-    assert "HOLDFAST_TEST_HIDDEN" in os.environ, "this test changes /run; use tests/cases"
-    with tempfile.TemporaryDirectory() as directory:
-        Path(directory, "systemctl").write_text(f"#!/bin/sh\n{script}\n")
-        Path(directory, "systemctl").chmod(0o755)
-        os.makedirs("/run/systemd/system")
-        os.environ["PATH"] = f"{directory}:{path}"
-        try:
-            yield
-        finally:
-            os.environ["PATH"] = path
-            shutil.rmtree("/run/systemd")
-
-
 def test_shutdown_releases_a_lock_after_its_whole_job():
     with systemd("echo stopping"):
         check_trees("the shutdown", GRACE,
                     lambda race, trees: check_next_holders(race, trees, race.mounts[0].process.shut_down), 200000)
+
+
+def test_terminated_mount_releases_a_lock_after_its_whole_job():
+    check_trees("SIGTERM", GRACE,
+                lambda race, trees: check_next_holders(race, trees, race.mounts[0].process.shut_down), 400000)
+
+
+def test_killed_supervisor_stops_the_job_before_the_next_grant():
+    check_trees("the death of the supervisor", GRACE,
+                lambda race, trees: check_next_holders(race, trees, race.mounts[0].kill), 500000)
 
 
 def test_locks_are_left_to_expire_if_systemd_does_not_answer():
@@ -204,7 +187,7 @@ def test_locks_are_left_to_expire_if_systemd_does_not_answer():
 def test_healed_partition_releases_a_lock_after_its_whole_job():
     with racing(f"lost=TERM,grace=10m,{SHORT_SESSION}", "") as race, contextlib.ExitStack() as stack:
         trees = [stack.enter_context(tree) for tree in real_trees(race)]
-        takers = [race.queue(tree.take_over) for tree in trees]
+        takers = [race.queue(tree.take_over, "job") for tree in trees]
         race.gate.partition()
         for tree in trees:
             wait_for(lambda: Path(f"/proc/{tree.root.pid}/comm").read_text() == "sleep\n")  # flock(1) has died.

@@ -1,7 +1,8 @@
 """Random process trees around a lock.  `python3 process_trees.py SEED LOCK LOG` runs one.
 
 Each process appends "ROLE PID" to LOG when it has started its children.  A role is "member" or "bystander".  The tree
-is a daemon, a login session below it, and in that session the holder and a later sibling."""
+is a daemon, a login session below it, and in that session the holder and a later sibling.  The holder may also lock
+LOCK.2, and open its locks twice."""
 import ctypes
 import fcntl
 import os
@@ -13,16 +14,18 @@ import time
 
 NOBODY = 65534
 WAYS = ("flock", "fcntl", "lease", "closed lease", "helper's flock", "helper's lease", "leftover lease")
+SECOND_WAYS = (None, "flock", "fcntl", "lease")
+HOLDER_FDS = []  # The descriptors that the holder's children close.
 
 
 class Plan:
-    """The choices of one process.  An orphan must keep the descriptor, or it is out of reach."""
+    """The choices of one process.  An orphan is out of reach without the descriptor, or if its parent had threads."""
 
     def __init__(self, rng, depth, has_descriptor, is_orphan=False):
         self.closes = has_descriptor and not is_orphan and rng.random() < 0.5
         has_descriptor = has_descriptor and not self.closes
         self.changes = rng.choice(("nothing", "group", "session", "user"))
-        self.from_thread = rng.random() < 0.4
+        self.from_thread = not is_orphan and rng.random() < 0.4
         self.on_sigterm = rng.choice(("dies", "dies", "ignores", "forks"))
         may_exit = has_descriptor and depth > 0  # A child then keeps the lock.
         self.end = rng.choice(("waits", "waits", "ends its main thread", "exits" if may_exit else "waits"))
@@ -40,6 +43,9 @@ def plan(seed):
     holder = Plan(rng, rng.randint(1, 2), way not in ("closed lease", "helper's lease"), is_orphan=True)
     if way != "flock" and holder.end == "exits":  # The other locks end with their holder.
         holder.end = "waits"
+    stays = holder.end != "exits" and way != "leftover lease"
+    holder.second_way = rng.choice(SECOND_WAYS) if stays else None
+    holder.opens_twice = stays and rng.random() < 0.5
     return way, holder, 1 if way == "leftover lease" else 4 + holder.count()
 
 
@@ -72,10 +78,16 @@ def start(child, fd):
     """Start a child, possibly from a thread that then stays."""
     started = threading.Event()
     if not child.from_thread:
-        fork(member, child, fd)
+        fork(descendant, child, fd)
         return
-    threading.Thread(target=lambda: (fork(member, child, fd), started.set(), idle()), daemon=True).start()
+    threading.Thread(target=lambda: (fork(descendant, child, fd), started.set(), idle()), daemon=True).start()
     started.wait()
+
+
+def descendant(own, fd):
+    while HOLDER_FDS:
+        os.close(HOLDER_FDS.pop())
+    member(own, fd)
 
 
 def member(own, fd):
@@ -97,8 +109,7 @@ def member(own, fd):
     idle()
 
 
-def hold(way, own, lock):
-    fork(live, "bystander")
+def acquire(way, lock):
     if way == "helper's lease":
         os.waitpid(fork(os.open, lock, os.O_CREAT | os.O_EXCL), 0)
     fd = os.open(lock, os.O_CREAT | os.O_RDWR | (os.O_EXCL if way in ("lease", "closed lease") else 0))
@@ -110,6 +121,18 @@ def hold(way, own, lock):
         (fcntl.flock if way == "flock" else fcntl.lockf)(fd, fcntl.LOCK_EX)
     if way in ("closed lease", "helper's lease"):
         os.close(fd)
+    return fd
+
+
+def hold(way, own, lock):
+    fork(live, "bystander")
+    fd = acquire(way, lock)
+    if own.second_way:
+        HOLDER_FDS.append(acquire(own.second_way, lock + ".2"))
+    if own.opens_twice:
+        HOLDER_FDS.append(os.open(lock, os.O_RDONLY))
+        if own.second_way:
+            HOLDER_FDS.append(os.open(lock + ".2", os.O_RDONLY))
     os.write(LOCKED[1], b".")
     member(own, fd)
 

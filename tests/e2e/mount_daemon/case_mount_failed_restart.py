@@ -9,8 +9,8 @@ import sys
 from pathlib import Path
 
 from cluster import check, equal, run_case, wait_for
-from fs_lost_trees import is_working
 from service_manager import Manager
+from stopping_jobs import is_working
 
 LIMIT_S = 60
 HOLDER = """
