@@ -12,14 +12,14 @@ from user_mode_linux import RELEASES, Kernel
 
 FUNCTION = re.compile(r"^def (test_\w+)", re.M)
 
-# All mount tests, the differential test, the cluster cases in which a mount loses its cluster or its daemon, and the
-# signals of holdfast run.
+# All mount tests, the differential test, the cluster cases in which a mount loses its cluster or its daemon, the
+# signals of holdfast run, and a worker whose exit status these kernels do not report.
 ALL = """
     fs_ differential
     control flock_cut gap lapsed_session late leader_killed lookup_outage no_quorum release_order release_outage
     wait_outage watch_cut
     daemon_killed mount_deadly mount_grace mount_kill mount_notified mount_survives
-    run_signals
+    run_signals gunicorn_timeout
 """.split()
 
 # The tests of fences and outages, for .ci/run.
