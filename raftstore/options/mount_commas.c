@@ -11,7 +11,7 @@
     "source cluster data tls host otlp otlp_headers log helper uhelper user comment"
 #define VALUE_OPTIONS                                                                              \
     TEXT_OPTIONS                                                                                   \
-    " ttl session_ttl timeout unseen rate release lost grace dircache http "                       \
+    " ttl session_ttl timeout unseen rate release lost lost_scope grace dircache http "            \
     "trace_ratio log_level config history_age history_mib"
 #define FLAGS                                                                                      \
     "files persist autorenew keep allow_other noallow_other dirwatch http_insecure bg fg guard "   \
