@@ -304,6 +304,8 @@ bool lost_signal_send_until(struct holders *h, int fd)
 void lost_signal_send_final(struct holders *h)
 {
     uint64_t now_boot_ns = clock_boot_ns(clock_system());
+    if (h->live_fd >= 0) /* A heartbeat has replaced the list. */
+        reload(h, now_boot_ns);
     for (size_t i = h->n_signaled; i < h->n; i++) {
         if (h->list[i].kind != HOLDER_LEASE)
             stop(h, &h->list[i], LOSS_UNMOUNTED, now_boot_ns);

@@ -228,10 +228,10 @@ static void on_ready(struct supervisor *k, const struct daemon_link_message *m)
         k->config->on_ready(k->config->arg, k->ready, m->has_text ? m->text : NULL);
     if (k->ready && k->foreign)
         live_upgrade_unstore();
-    if (k->ready) {
-        lost_signal_clear(&k->holders);
+    if (k->ready && k->holders.live_fd < 0) /* An earlier heartbeat's deadline stays armed. */
+        lost_signal_expect(&k->holders, k->records_fd, STOP_NEVER);
+    if (k->ready)
         k->holders.journal->is_incomplete = false;
-    }
     k->foreign &= !k->ready;
     k->reported = true;
     k->mounted |= k->ready;
