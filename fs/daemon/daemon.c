@@ -142,9 +142,16 @@ static void on_node_stopped(void *arg)
     d->node = NULL;
 }
 
+static bool has_supervisor(const struct daemon *d)
+{
+    return getppid() == d->config->inherited->supervisor;
+}
+
 static void on_client_closed(void *arg)
 {
     struct daemon *d = arg;
+    if (d->channel.keeps_mount)
+        exit(DAEMON_EXIT_MOUNT);
     d->client = NULL;
     if (d->node != NULL)
         node_stop(d->node, on_node_stopped, d);
@@ -175,7 +182,8 @@ static void daemon_stop(struct daemon *d)
     (void)uv_timer_start(&d->late, on_late, CLOSE_LATE_MS, 0); /* Never fails. */
     daemon_link_stopping(d->config->inherited->link);
     heartbeat_close(&d->heartbeat);
-    if (is_restarted(d) && !d->channel.mounted) /* The inherited mount has not been resumed yet. */
+    /* The inherited mount may not have been resumed yet. */
+    if (is_restarted(d) && !d->channel.mounted && !d->channel.keeps_mount)
         fuse_channel_unmount(d->config->inherited->fuse_fd, d->config->dir);
     fuse_channel_close(&d->channel);
     signals_close(&d->signals);
@@ -295,16 +303,11 @@ static void exit_mounted(struct daemon *d, int status)
     exit(status);
 }
 
-static bool has_supervisor(const struct daemon *d)
-{
-    return getppid() == d->config->inherited->supervisor;
-}
-
 static void on_jobs_ended(void *arg)
 {
-    if (!has_supervisor(arg))
-        exit_mounted(arg, DAEMON_EXIT_MOUNT);
-    daemon_stop(arg);
+    struct daemon *d = arg;
+    d->channel.keeps_mount = !has_supervisor(d);
+    daemon_stop(d);
 }
 
 static void on_signal(void *arg, int number)

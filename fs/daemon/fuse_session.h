@@ -31,6 +31,7 @@ struct fuse_channel {
      * kernel's queue is found empty. */
     uint64_t position;
     uint64_t taking_ns; /* Time spent in fs.take_requests() in this iteration. */
+    bool keeps_mount;   /* Closing leaves a dead mount, which hides the local directory. */
     bool mounted;
     bool greeting; /* The saved FUSE_INIT request is being replayed to libfuse. */
     enum replay_isolation isolation;
