@@ -159,3 +159,12 @@ bool descriptors_differ(struct descriptors *a,
     free(y.ids);
     return differ;
 }
+
+bool descriptors_are_closing(const struct descriptors *d)
+{
+    char text[16];
+    if (d->n == 0)
+        return !d->is_hidden;
+    return proc_read(d->thread, "syscall", text, sizeof text) > 0 &&
+           strtol(text, NULL, 10) == SYS_close;
+}

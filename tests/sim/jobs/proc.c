@@ -148,6 +148,12 @@ bool descriptors_read(struct descriptors *d, long *budget)
     return true;
 }
 
+bool descriptors_are_closing(const struct descriptors *d)
+{
+    const struct task *t = find_alive(d->pid);
+    return t != NULL && t->state == TASK_EXITING;
+}
+
 bool descriptors_may_have(struct descriptors *d, const struct file_identity *file)
 {
     return find_handle(d, file) != 0;
