@@ -176,6 +176,7 @@ static const struct option_row rows[] = {
      FIELD(grace_ms), 0, CLIENT_GRACE_MS_MAX},
     {"dirwatch", NULL, "report other mounts' changes to directory watches", OPTION_FLAG,
      FIELD(dirwatch)},
+    {"nowaitdirs", NULL, "treat .wait=... as an ordinary name", OPTION_FLAG, FIELD(no_wait_dirs)},
     {"dircache", "TIME", "cache directory attributes (by latency, 10ms to 1s)", OPTION_DURATION,
      FIELD(dircache_ms), 0, 3600000},
     {"http", "HOST:PORT", "serve /metrics, /healthz and /readyz in plaintext", OPTION_ADDRESS,

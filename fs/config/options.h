@@ -46,12 +46,13 @@ struct options {
     bool remount;    /* Change the kernel's flags of an existing mount. */
     bool background; /* `bg`: mount even if the cluster is unreachable. */
     enum guard_mode guard;
-    bool make_dir;    /* Create DIR if it is missing. */
-    bool help;        /* -h: print the usage, exit 0. */
-    bool version;     /* -V: print the version, exit 0. */
-    bool allow_other; /* Other users may use the mount. */
-    bool dirwatch;    /* inotify on directories also reports other mounts' changes. */
-    bool files;       /* Support programs that use ordinary lock and pid files. */
+    bool make_dir;     /* Create DIR if it is missing. */
+    bool help;         /* -h: print the usage, exit 0. */
+    bool version;      /* -V: print the version, exit 0. */
+    bool allow_other;  /* Other users may use the mount. */
+    bool no_wait_dirs; /* Names that start with `.wait=` are ordinary names. */
+    bool dirwatch;     /* inotify on directories also reports other mounts' changes. */
+    bool files;        /* Support programs that use ordinary lock and pid files. */
     /* `persist`: a created file stays until it is removed, even after its creator exits. Implies
      * `files`. */
     bool persist;

@@ -98,6 +98,7 @@ struct fs {
     /* State of the mount itself, which each daemon inherits from its predecessor after a restart or
      * upgrade. */
     struct mount_state mount_state;
+    struct wait_state *wait; /* Wait directories. */
     struct control *control; /* The `.holdfast` directory. */
     const char *socket;      /* Path of the socket for local clients (fs/proxy/proxy.h), or NULL. */
     char *socket_key;        /* Key that clients of that socket present; owned by the proxy. */

@@ -23,6 +23,7 @@
 #include "fs/ops/ops.h"
 #include "fs/ops/rate_limit.h"
 #include "fs/recovery/detached_calls.h"
+#include "fs/wait/wait.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/poller.h"
 #include "raftstore/base/buf.h"
@@ -111,6 +112,8 @@ void fs_init(struct fs *fs,
     fs->user_names = user_names_new();
     fs->control = control_new(fs);
     inode_table_init(&fs->inodes, &fs->saved);
+    fs->inodes.has_wait_dirs = !options->no_wait_dirs;
+    fs->wait = wait_new();
     owner_namer_init(&fs->namer, host);
     subscriptions_init(&fs->subscriptions, loop);
     fs->revalidations = revalidate_new(fs, lock_lost);
@@ -172,6 +175,7 @@ void fs_deinit(struct fs *fs)
     inode_table_deinit(&fs->inodes);
     process_table_free(fs->processes);
     user_names_free(fs->user_names);
+    wait_free(fs);
     control_free(fs->control);
     fuse_stats_deinit(&fs->stats);
     mount_state_deinit(fs);
@@ -241,6 +245,7 @@ void fs_on_session(struct fs *fs, enum client_session_event event)
 void fs_close(struct fs *fs)
 {
     fs->closed = true;
+    wait_close(fs);
     lock_lost_close(fs);
     fence_close(fs->fences);
     control_close(fs->control);

@@ -34,6 +34,11 @@ read_credentials(fuse_req_t req, const struct inode *checked, uint32_t needs, st
     user_access_credentials(&user, out);
 }
 
+void name_access_credentials(fuse_req_t req, struct buf *out)
+{
+    read_credentials(req, NULL, 0, out);
+}
+
 /* Return true if the kernel has checked the caller against the inode's own file. */
 static bool is_checked(const struct inode *i)
 {

@@ -19,6 +19,9 @@
 void name_access_create(fuse_req_t req, struct handle *h);
 int name_access_open(fuse_req_t req, struct handle *h, int flags);
 
+/* Append the credentials of a caller whose access the kernel has not checked. */
+void name_access_credentials(fuse_req_t req, struct buf *out);
+
 /* Append the caller's credentials to `out`, unless the kernel's check of `inode` is sufficient. */
 void name_access_caller(fuse_req_t req, const struct inode *inode, uint32_t needs, struct buf *out);
 

@@ -97,6 +97,8 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     struct restoring *r = arg;
     const Saved__Inode *m = (const Saved__Inode *)message;
     struct inode *i = inode_get(r->table, m->number);
+    if (m->kind == INODE_SAVED_WAIT) /* fs/wait/nodes.c restores it. */
+        return true;
     if (m->kind > INODE_FREE || (m->path.len > 0 && memchr(m->path.data, 0, m->path.len) != NULL) ||
         (i != NULL && (m->number != INODE_ROOT || i->saved.place != 0)))
         return false;

@@ -42,7 +42,10 @@ static struct lock_job with_descriptor(struct lock_job job, const struct handle 
     job.file = (struct file_identity){
         h->fs->mount_state.device,
         {inode_st_ino(h->inode), h->opened_ino, inode_public_number(h->inode->number)}};
-    job.has_other_opens = h->inode->n_open > 1 || h->lease != NULL;
+    job.has_other_opens = h->inode->n_open > 1 || h->lease != NULL || handle_is_wait(h);
+    if (handle_is_wait(h))
+        job.file =
+            (struct file_identity){job.file.device, {h->opened_ino, h->opened_ino, h->opened_ino}};
     return job;
 }
 

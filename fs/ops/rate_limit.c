@@ -297,6 +297,20 @@ static void user_rate_setlk(
     limit_call(&c);
 }
 
+bool user_rate_cancel(struct user_rate *rate, fuse_req_t req)
+{
+    const struct user_queue *q = rate != NULL ? queue_find(rate, fuse_req_ctx(req)->uid) : NULL;
+    struct lock_call *c = q != NULL ? TAILQ_FIRST(&q->calls) : NULL;
+    while (c != NULL && c->req != req)
+        c = TAILQ_NEXT(c, link);
+    if (c == NULL)
+        return false;
+    call_dequeue(c);
+    call_fail(c, EWOULDBLOCK);
+    free(c);
+    return true;
+}
+
 /* ---- Operations that create a lease ---- */
 
 /* Take a token from the caller's bucket.  Return: false if the request has failed with EAGAIN. */

@@ -111,8 +111,9 @@ static void take_entries(struct fs *fs, struct dir_handle *d, const Hf__QueryRep
             *e = (struct dir_entry){hold != NULL ? hold_number(fs, path, hold) : 0,
                                     hold != NULL ? attr_type_of_kind(hold->kind) : S_IFREG, NULL};
         e->name = xstrdup(path_name(path));
-        if (strcmp(path, LOCK_COMPONENT_RESERVED) == 0)
-            /* Omit the root's tree lock: the control directory `.holdfast` has the same name. */
+        /* Omit the names that the control directory and wait directories hide. */
+        if (strcmp(path, LOCK_COMPONENT_RESERVED) == 0 ||
+            inode_name_is_reserved(&fs->inodes, e->name))
             e->number = 0;
         free(path);
     }

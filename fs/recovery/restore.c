@@ -11,6 +11,7 @@
 #include "fs/recovery/restore_leases.h"
 #include "fs/recovery/restore_locks.h"
 #include "fs/recovery/unclaimed_commands.h"
+#include "fs/wait/wait.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/poller.h"
 #include "raftstore/base/log.h"
@@ -45,7 +46,7 @@ int fs_restore(struct fs *fs)
     static int (*const parts[])(struct fs *fs) = {
         mount_state_restore, request_progress_restore, jobs_restore,           control_restore,
         inodes_restore,      leases_restore,           handles_restore,        dir_handles_restore,
-        lockers_restore,     inotify_restore,          detached_calls_restore,
+        lockers_restore,     inotify_restore,          detached_calls_restore, wait_restore,
     };
     int r = 0;
     for (size_t i = 0; r == 0 && i < sizeof parts / sizeof parts[0]; i++)
@@ -59,6 +60,7 @@ void fs_restored(struct fs *fs)
 {
     poll_restored(fs);
     control_restored(fs);
+    wait_restored(fs);
     inotify_restored(fs);
     subscriptions_restored(&fs->subscriptions);
     flock_resume_rollbacks(fs);

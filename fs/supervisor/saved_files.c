@@ -53,6 +53,9 @@ add_handle(struct saved_files *files, const struct identities *all, const Saved_
                      {inode != NULL ? inode->ino : 0, m->opened_ino,
                       inode_public_number(m->inode)}},
     };
+    if (inode_is_private(m->inode))
+        f->identity =
+            (struct file_identity){all->device, {m->opened_ino, m->opened_ino, m->opened_ino}};
     for (size_t i = 0; i < m->n_heirs; i++)
         id_list_add(&f->heirs, m->heirs[i]);
     HASH_ADD(hh, files->by_number, number, sizeof f->number, f);

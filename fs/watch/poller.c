@@ -66,10 +66,10 @@ static bool lease_in_jeopardy(const struct handle *h)
 }
 
 /* Return true if poll() must report POLLIN because the descriptor has not yet read the whole file.
- * A descriptor that requested a lock is exempt: it polls only to learn about waiters. */
+ * A descriptor that called flock or fcntl is exempt: it polls only to learn about waiters. */
 static bool is_unread(const struct handle *h)
 {
-    return h->reading != POLL_READING_DONE && !h->was_locked;
+    return h->reading != POLL_READING_DONE && (!h->was_locked || handle_is_wait(h));
 }
 
 static unsigned events_of(const struct poller *p)
@@ -358,6 +358,8 @@ static struct poller *begin(struct handle *h)
     struct subscriptions *events = &h->fs->subscriptions;
     struct poller *p = h->poller != NULL ? h->poller : poller_new(h);
     const char *followed = subscriber_path(&p->subscriber);
+    if (handle_is_wait(h)) /* Its token never changes, so only a loss is news. */
+        return p;
     if (followed == NULL || strcmp(followed, h->inode->path) != 0) {
         subscriptions_stop(events, &p->subscriber);
         subscriptions_start(events, &p->subscriber, h->inode->path);

@@ -70,3 +70,9 @@ size_t lock_name_common(struct bytes a, struct bytes b)
         size = p[i] == '/' ? i : size;
     return size;
 }
+
+bool lock_name_has_wait(const char *path)
+{
+    return strncmp(path, LOCK_WAIT_PREFIX, sizeof LOCK_WAIT_PREFIX - 1) == 0 ||
+           strstr(path, "/" LOCK_WAIT_PREFIX) != NULL;
+}

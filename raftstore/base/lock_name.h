@@ -10,6 +10,7 @@
 #define LOCK_COMPONENTS_MAX      16          /* Maximum components in a lock name. */
 #define LOCK_COMPONENT_BYTES_MAX 255         /* Maximum bytes in one component. */
 #define LOCK_PATH_BYTES_MAX      1023        /* Maximum bytes in a name, with slashes. */
+#define LOCK_WAIT_PREFIX         ".wait="    /* Begins the name of a mount's wait directory. */
 #define LOCK_COMPONENT_RESERVED  ".holdfast" /* The control directory of every mount. */
 
 enum lock_name_fault {
@@ -31,6 +32,10 @@ enum lock_name_fault lock_name_check(struct bytes name);
 /* Return true for the name of a tree lock: "a/b/.holdfast" locks everything below "a/b", and
  * ".holdfast" locks everything. */
 bool lock_name_is_tree(struct bytes name);
+
+/* Return true if a component of `path` starts with LOCK_WAIT_PREFIX.  The cluster accepts such names,
+ * but a mount hides them. */
+bool lock_name_has_wait(const char *path);
 
 /* Return the directory that a tree lock covers: "a/b", or "" for the root. */
 struct bytes lock_name_tree(struct bytes name);

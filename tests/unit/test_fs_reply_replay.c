@@ -34,9 +34,7 @@ struct lock_owner *lock_file_first(const struct lock_file *f)
 struct lease *leases_find(const struct lease_table *t, uint64_t token) { abort(); }
 bool lock_owner_check(struct lock_owner *l) { abort(); }
 struct handle *handle_find(const struct fs *fs, uint64_t number) { abort(); }
-void flock_release_handle(struct handle *h) { abort(); }
-void handle_closed(struct handle *h) { abort(); }
-void handle_unref(struct fs *fs, struct handle *h) { abort(); }
+void flock_drop_handle(struct handle *h) { abort(); }
 uint64_t inode_hold_number(uint64_t token) { abort(); }
 void inode_forget(struct inode_table *t, uint64_t number, uint64_t n_lookups) { abort(); }
 /* clang-format on */

@@ -1,0 +1,40 @@
+/* Shared by the files of fs/wait/. */
+#ifndef HOLDFAST_FS_WAIT_INTERNAL_H
+#define HOLDFAST_FS_WAIT_INTERNAL_H
+
+#include "fs/file/handle.h"
+#include "fs/wait/wait.h"
+
+/* A wait directory, or a name in one. */
+struct wait_node {
+    struct saved saved; /* Must be first. */
+    uint64_t number;
+    bool is_used; /* The request for which the kernel looked it up has arrived. */
+    UT_hash_handle hh, hh_key;
+    TAILQ_ENTRY(wait_node) link;
+    /* The last two fields are the key of `hh_key`. */
+    uint64_t directory; /* The node number of DIR. */
+    char path[];        /* ".wait=30s" or ".wait=30s/NAME". */
+};
+
+struct wait_state {
+    struct fuse_lowlevel_ops next; /* The wrapped handlers. */
+    struct wait_node *by_number, *by_key;
+    TAILQ_HEAD(, wait_node) by_age; /* Least recently used first. */
+    LIST_HEAD(, opening) openings;
+    struct opening *interrupted; /* uthash, by thread. */
+    struct opening *restored;    /* uthash, by request ID. */
+};
+
+/* Find or create a node.  Other nodes may be freed. */
+struct wait_node *wait_node_look_up(struct fs *fs, uint64_t directory, const char *path);
+
+/* Return the node that a request names, or NULL if it has been evicted. */
+struct wait_node *wait_node_use(struct fs *fs, uint64_t number);
+
+void wait_nodes_restore(struct fs *fs);
+
+/* Serve an OPEN for writing.  @node: NULL if it has been evicted. */
+void opening_begin(fuse_req_t req, const struct wait_node *node);
+
+#endif
