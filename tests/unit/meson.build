@@ -72,6 +72,7 @@ unit_tests = {
     'deps': [fs_dep, client_dep],
     'objects': mount_holdfast.extract_objects('job/journal.c', 'job/plan.c'),
   },
+  'fs_wait_spec': {'deps': [fs_dep]},
   'fs_write_lines': {'deps': [fs_dep]},
   'fs_saved': {
     'deps': [wire_dep, saved_pb_dep],
