@@ -23,6 +23,7 @@ PAUSE_S = 0.5  # Longer than the mount caches a directory at this distance.
 THREADS, RATE_S = 16, 2
 
 COMMANDS = {
+    "`true 9<>DIR/.wait=30s/NAME`": 'true 9<>"$LOCKS/.wait=30s/w"',
     "`flock FILE true`": 'flock "$LOCKS/a" true',
     "`set -C; echo $$ >FILE; rm FILE`": 'set -C; echo $$ >"$LOCKS/b"; rm "$LOCKS/b"',
     "`holdfast run FILE -- true`": '"$HOLDFAST" run "$LOCKS/c" -- true',

@@ -23,12 +23,14 @@ class Operation(NamedTuple):
 
 
 KEPT_OPEN = Operation(acquire=Waits(0, 1), cycle=Waits(0, 2), under_directory_lock=Waits(0, 0), handoff=Waits(0, 1))
+WAIT = KEPT_OPEN._replace(cycle=Waits(0, 1))
 REOPEN = Operation(acquire=Waits(2, 1), cycle=Waits(2, 1), under_directory_lock=Waits(1, 0), handoff=Waits(0, 1))
 EXCL = Operation(acquire=Waits(1, 1), cycle=Waits(1, 2), under_directory_lock=Waits(1, 2), handoff=Waits(0, 2))
 READ = Waits(3, 0)
 
 # The operation of each row, and the number of directory locks that its clients use.  Each mount has its own locks.
 ROWS = {
+    "holdfast-wait": (WAIT, MOUNTS),
     "holdfast-reopen": (REOPEN, MOUNTS),
     "holdfast-excl": (EXCL, MOUNTS),
     "holdfast-fleet-reopen": (REOPEN, FLEET_MOUNTS),

@@ -39,6 +39,7 @@ def of_build() -> str:
 
 
 SIDES = [
+    Side("holdfast-wait", "wait", services.holdfast, of_build),
     Side("holdfast-reopen", "reopen", services.holdfast, of_build),
     Side("holdfast-excl", "excl", services.holdfast, of_build),
     Side("holdfast-excl-dirs", "excl", partial(services.holdfast, directories=CLIENTS), of_build),
@@ -144,7 +145,8 @@ def measure_running(load: Load, seconds: int, on_loopback: bool) -> None:
     load.record(lambda: load.run("handoff", WAITING, short), handovers="handovers_per_s")
     if load.side.key == "etcd":  # This service's queue is slower than polling.
         load.record(lambda: load.run("handoff", WAITING, short, "--poll"), handovers_polled="handovers_per_s")
-    load.record(lambda: load.run("read", CLIENTS, short), reads_64="reads_per_s")
+    if load.side.load != "wait":  # A wait directory has no report.
+        load.record(lambda: load.run("read", CLIENTS, short), reads_64="reads_per_s")
     if on_loopback and load.side.key in FAILOVER:
         load.record(lambda: load.gap(lambda pid: os.kill(pid, signal.SIGKILL)), gap_ms="gap_ms")
 

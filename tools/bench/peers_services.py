@@ -77,6 +77,8 @@ def holdfast(t: Any, way: str, _at_end: Endings, mounts: int = MOUNTS, directori
         targets = [f"{g.host}:{g.port}" for g in gateways]
     else:
         targets = [c.mount(f"m{i}", options="").dir for i in range(mounts)]
+    if way == "wait":
+        targets = [os.path.join(target, ".wait=30s") for target in targets]
     if directories:
         targets = [os.path.join(targets[i % mounts], f"d{i}") for i in range(directories)]
         for target in targets:

@@ -33,6 +33,7 @@ class Label(NamedTuple):
 
 
 LABELS = {
+    "holdfast-wait": Label("Holdfast, mount, wait directory", False),
     "holdfast-reopen": Label("Holdfast, mount, open, `flock`, close", False),
     "holdfast-excl": Label("Holdfast, mount, `O_EXCL` in one directory", True),
     "holdfast-excl-dirs": Label("Holdfast, mount, `O_EXCL`, one directory per client", True),
@@ -46,6 +47,7 @@ LABELS = {
     "glusterfs": Label("GlusterFS {}, open, `flock`, close (in memory)", False),
 }
 SLOW_LABELS = {
+    "holdfast-wait": "Holdfast, wait directory",
     "holdfast-reopen": "Holdfast, open, `flock`, close",
     "holdfast-excl": "Holdfast, `O_EXCL` in one directory",
     "holdfast-fleet-reopen": "Holdfast, 8 mounts, open, `flock`, close",
