@@ -97,6 +97,7 @@ holdfast = executable(
     'cli/doctor/check_host.c',
     'cli/doctor/check_members.c',
     'cli/doctor/check_mounts.c',
+    'cli/doctor/check_names.c',
     'cli/doctor/check_options.c',
     'cli/core/probe.c',
     'cli/locks/events.c',

@@ -173,6 +173,13 @@ bool cli_mount_given(const struct cli *cli);
 /* Return true if `path` is a valid lock name. */
 bool cli_path_valid(const char *path);
 
+/* Fail if the path `rest` below `directory`, which is on a mount, leads through a wait directory.
+ * Return: an exit code. */
+int cli_refuse_wait_directory(const char *argument, const char *directory, const char *rest);
+
+/* Warn if a lock name looks like a path through a wait directory.  Released versions accept it. */
+void cli_warn_wait_name(const char *name);
+
 /* Return true if the lock name `lock` is inside `directory`, at any depth. */
 bool lock_is_below(struct bytes lock, struct bytes directory);
 

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 bool cli_path_valid(const char *path)
@@ -37,6 +38,31 @@ char *cli_without_slash(char *word)
     return word;
 }
 
+int cli_refuse_wait_directory(const char *argument, const char *directory, const char *rest)
+{
+    struct stat st;
+    if (!lock_name_has_wait(rest))
+        return EXIT_DONE;
+    /* On an older mount, or with the option nowaitdirs, such names are ordinary. */
+    AUTO_FREE char *probe = xasprintf("%s/" LOCK_WAIT_PREFIX "0", directory);
+    if (lstat(probe, &st) < 0 ? errno == ENOENT : st.st_mode != (S_IFDIR | 0111))
+        return EXIT_DONE;
+    return cli_fail(EXIT_USAGE,
+                    "%s is a path through a wait directory, which works only with open(2); remove "
+                    "the " LOCK_WAIT_PREFIX " component, and use --wait to wait for the lock",
+                    argument);
+}
+
+void cli_warn_wait_name(const char *name)
+{
+    if (lock_name_has_wait(name))
+        (void)cli_fail(
+            0,
+            "warning: the name %s is a lock of its own, and mounts hide it; to wait for a "
+            "lock, remove the " LOCK_WAIT_PREFIX " component and use --wait",
+            name);
+}
+
 /* Translate an absolute path to a lock name, using its longest prefix that is on a mount. */
 static int through_mount(struct cli *cli, const char *argument, char **ret_path)
 {
@@ -59,6 +85,7 @@ static int through_mount(struct cli *cli, const char *argument, char **ret_path)
             } else {
                 free(cluster);
             }
+            RETURN_IF_FAILED(cli_refuse_wait_directory(argument, there, rest));
             *ret_path = cli_name_below(there, rest, NULL);
             return *ret_path != NULL ? EXIT_DONE : cli_fail_mount(there);
         }
@@ -115,7 +142,8 @@ static int path_in_cwd(const struct cli *cli, const char *argument, char **ret_f
         return cli_fail_working_directory(EXIT_USAGE, argument);
     char *cluster = cli_cluster_of(here != NULL ? here : ".");
     /* After a timeout, the argument must not be used as a name, which could be a different lock. */
-    bool on_mount = cluster != NULL || errno == ETIMEDOUT;
+    bool on_mount =
+        cluster != NULL || errno == ETIMEDOUT || (here != NULL && lock_name_has_wait(here));
     free(cluster);
     errno = error;
     if (on_mount && here == NULL)

@@ -400,6 +400,8 @@ void doctor_cluster(struct doctor *d, const struct doctor_node *node)
         if (s->majority && !d->is_named && !doctor_has_finding(d, "no-member"))
             doctor_renewals(d, s);
         doctor_voters(d, s);
+        if (s->majority)
+            doctor_names(d);
         query_nodes_free(s);
     } else {
         report_unreachable(d, message, node);

@@ -162,6 +162,11 @@ void doctor_services(struct doctor *d, const struct doctor_node *node);
 /* Check the cluster.  @node: this host's node, if node->there is set. */
 void doctor_cluster(struct doctor *d, const struct doctor_node *node);
 
+/* ---- check_names.c --------------------------------------------------------------------------- */
+
+/* Check the names that are stored in the cluster, which has a quorum. */
+void doctor_names(struct doctor *d);
+
 /* ---- check_members.c ------------------------------------------------------------------------- */
 
 #define DOCTOR_NEW_ID "start it with a new id, an empty data directory and --join; see holdfastd(8)"

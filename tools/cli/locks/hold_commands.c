@@ -67,6 +67,8 @@ static int targets_connect(struct cli *cli,
             return cli_fail(EXIT_USAGE, "the root directory cannot be locked");
         RETURN_IF_FAILED(cli_check_overlap(words, ret->paths, i, opt->count > 1, true));
         bool is_name = words[i][0] != '/' && (has_cluster || cli->cluster == NULL);
+        if (is_name)
+            cli_warn_wait_name(words[i]);
         if (opt->any)
             RETURN_IF_FAILED(cli_check_pattern(words[i], is_name));
     }

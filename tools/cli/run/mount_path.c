@@ -299,6 +299,7 @@ int place_of_name(const char *name, bool tree, struct place *ret)
 {
     *ret =
         (struct place){.path = tree ? file_of_tree(name) : xstrdup(name), .creates_parents = true};
+    cli_warn_wait_name(name);
     return check_name(name, ret->path, tree);
 }
 
@@ -338,6 +339,7 @@ int place_find(const char *argument, bool tree, struct place *ret)
         return cli_fail(EXIT_USAGE, "%s: cannot lock a whole mount; lock a directory in it",
                         argument);
     RETURN_IF_FAILED(check_name(argument, p.path, tree));
+    RETURN_IF_FAILED(cli_refuse_wait_directory(argument, p.root, p.path + p.above));
     p.creates_parents = !tree && !place_has_path_syntax(argument) && is_cwd_within(p.root);
     RETURN_IF_FAILED(check_access(argument, &p));
     *ret = p;
