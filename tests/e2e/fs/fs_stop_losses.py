@@ -69,6 +69,17 @@ def test_entry_that_another_host_creates_in_a_new_directory_is_not_a_loss():
         assert not job.is_signaled("holder") and not job.n_losses("job")
 
 
+def test_rename_or_removal_of_a_new_directory_with_a_file_is_not_a_loss():
+    create = "mkdir job; touch job/x"
+    scripts = [f"os.chdir(path('')); {start}{end}') == 0" for end in ("mv job new", "rm -r job")
+               for start in (f"assert os.system('set -e; {create}; ", f"{MKDIR}; assert os.system('touch job/x && ")]
+    with racing("lost=TERM,files", "") as race, holding(race, scripts) as jobs:
+        race.settle()
+        time.sleep(WINDOW_S)
+        assert not [code for code, job in jobs.items() if job.is_signaled("holder")]
+        assert 'lost" path=' not in race.mounts[0].process.text()
+
+
 def test_release_by_token_that_times_out_is_a_loss():
     def check(start):
         with Job(race, "lease('job'); stay('holder')") as job:
