@@ -13,7 +13,8 @@ import unittest
 
 from cluster import wait_for
 from fs_control import control
-from mountlib import NOBODY, Mount, Node, acquire, fails, fuse_for_all, in_child, is_mounted, need, program, show, take
+from mountlib import NOBODY, Mount, Node, acquire, fails, fuse_for_all, in_child, is_mounted, program, show, take
+from users_mount import UsersMount
 
 OPTIONS = None
 CLONE_NEWNS = 0x20000
@@ -59,31 +60,6 @@ def check_locks_survive(m, keeper, uid=None):
         os.unlink(m.path("lease"))
 
     in_child(use, uid)
-
-
-class UsersMount(Mount):
-    """An ordinary user's mount, made with fusermount3."""
-
-    def __init__(self, options=""):
-        need("fusermount3", "fuse3")
-        base = tempfile.mkdtemp(prefix="holdfast-fs-")
-        self.program = shutil.copy(program("mount.holdfast"), base)  # The user may be unable to reach the build.
-        os.mkdir(base + "/mnt")
-        for name in (base, base + "/mnt"):
-            os.chown(name, NOBODY, NOBODY)
-        try:
-            super().__init__(options, base=base)
-        except BaseException:
-            shutil.rmtree(base)
-            raise
-
-    def argv(self):
-        user = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups"]
-        return [*user, self.program, *super().argv()[1:]]
-
-    def close(self):
-        super().close()
-        shutil.rmtree(self.base)
 
 
 def apart(function):
