@@ -15,6 +15,7 @@ SHORT_SESSION = "ttl=10m,session_ttl=3s,timeout=60s"
 SHORT_LEASES = "ttl=3s,session_ttl=10m,timeout=60s"
 TAKE = {
     "flock": 'exec 3>"$1"; flock 3',
+    "wait": 'exec 3<>"${1%/*}/.wait=forever/${1##*/}"',
     "lease": 'set -C; exec 3>"$1"',
     "kept": 'set -C; exec 3>"$1"; echo keep >&3',
     "ranges": "exec python3 -uc 'import fcntl, sys, time; f = open(sys.argv[1], \"w\"); "
@@ -45,6 +46,7 @@ def holder_keeps_its_lock(t, m, kind):
 
 def stopped_daemon_is_replaced(t, c):
     holder_keeps_its_lock(t, c.mount("session", options=f"{SHORT_SESSION},lost=KILL"), "flock")
+    holder_keeps_its_lock(t, c.mounts["session"], "wait")
     holder_keeps_its_lock(t, c.mount("leases", options=SHORT_LEASES), "kept")
     holder_keeps_its_lock(t, local_mount(t, c, "local", f"{SHORT_SESSION},lost=KILL"), "flock")
 
@@ -112,11 +114,11 @@ def supervisor_kills_after_the_grace(t, c):
     ignore = "trap '' USR1; "
     signaled = hold(t, m, "lease", ignore)
     wait_for("the daemon's signal", 60, lambda: f"pid={signaled.pid} signal=" in m.process.text())
-    holders = [signaled, *(hold(t, m, kind, ignore) for kind in ("flock", "kept", "ranges"))]
+    holders = [signaled, *(hold(t, m, kind, ignore) for kind in ("flock", "wait", "kept", "ranges"))]
     break_mount(c, m)
     check(m.process.wait(60) != 0, "a mount without a daemon exited with status 0")
     unmount(m.dir, lazily=True)
-    equal([p.wait(60) for p in holders], [-signal.SIGKILL] * 4, "the signals that ended the holders")
+    equal([p.wait(60) for p in holders], [-signal.SIGKILL] * 5, "the signals that ended the holders")
 
 
 def main(t):
