@@ -17,6 +17,7 @@ KIND     acquire, renew, release, rename (key to=LOCK); read (what holds the loc
          of small files write, remove, look, make (O_EXCL) and unmake: small_files.py
 keys     by=STYLE    oexcl, mkdir, link, rename, flock, fcntl, http, native, run; file: of small files, which are no locks;
                      inode: flock of a file whose names change, with its inode number as LOCK
+                     wait: an open in a wait directory
          mode=x|s    exclusive (also when not given) or shared;  lo=, hi=: range, hi not included
          ttl_ms=     a lease; without it a hold of a session
          wait=1      waits in the queue
@@ -173,7 +174,7 @@ def earlier_grants(ops):
     known = {op.token for op in ops if op.token}
     acquires = {}
     for op in ops:
-        if op.kind == "acquire" and op.outcome == "ok" and op.by in ("flock", "fcntl"):
+        if op.kind == "acquire" and op.outcome == "ok" and op.by in ("flock", "fcntl", "wait"):
             acquires.setdefault((op.client, op.lock), []).append(op)
     found = {}
     for r in ops:

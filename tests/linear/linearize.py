@@ -37,7 +37,7 @@ from history import FOREVER, MS
 PASSES = ((24, 4, False), (256, 12, True), (20000, 1 << 30, True))
 WAITER_NS = 120 * 1000 * MS  # A waiter whose end nobody was told of may stand in the queue so long.
 OWNERS = ("http", "native")  # The client names the owner, and acquires what it holds once more.
-MOUNTS = ("oexcl", "mkdir", "link", "rename", "flock", "fcntl", "inode")
+MOUNTS = ("oexcl", "mkdir", "link", "rename", "flock", "fcntl", "inode", "wait")
 
 
 class Hold(NamedTuple):

@@ -17,7 +17,7 @@ from history import Writer
 from jobs import public_copy
 from network import Network
 
-STYLES = ("oexcl", "flock", "fcntl", "mkdir", "link", "rename", "file", "inode")
+STYLES = ("oexcl", "flock", "fcntl", "mkdir", "link", "rename", "file", "inode", "wait")
 N_LOCKS = {"oexcl": 6, "flock": 4, "fcntl": 3, "mkdir": 3, "link": 3, "rename": 2, "http": 4,
            "native": 3, "keeper": 4, "file": 3, "inode": 1, "run": 3}
 MOUNTS = ("a", "b", "c")
@@ -187,9 +187,10 @@ class Rig:
                 os.chmod(path, 0o777)
 
     def start_worker(self, mount, style):
+        n_locks = N_LOCKS["flock" if style == "wait" else style]
         self.uid += 1
         p = Process(self.t, f"worker{self.uid}", [
-            self.t.program("linear_worker"), self.c.mounts[mount].dir, style, str(N_LOCKS[style]),
+            self.t.program("linear_worker"), self.c.mounts[mount].dir, style, str(n_locks),
             str(self.ttl_ms), str(self.options.seed * 100000 + self.uid), str(self.uid),
             os.path.join(self.directory, f"worker{self.uid}.hist"),
             f"{getattr(self.options, 'rate', 0):g}"])

@@ -168,6 +168,49 @@ static int flock_release(struct worker *w, struct hold *h)
     return errno_of(flock(h->fd, LOCK_UN));
 }
 
+/* ---- Wait directories ---- */
+
+static int wait_acquire(struct worker *w, struct hold *h, bool wait)
+{
+    static const char *const durations[] = {"2ms", "20ms", "200ms", "forever"};
+    const char *name = strrchr(h->path, '/');
+    char path[PATH_LEN + 32];
+
+    (void)snprintf(path, sizeof path, "%.*s/.wait=%s%s%s", (int)(name - h->path), h->path,
+                   wait ? durations[random_below(&w->random, 4)] : "0", h->shared ? ",shared" : "",
+                   name);
+    h->fd = open(path, O_RDWR | O_CLOEXEC);
+    /* Other clients can observe a grant that races the deadline, until the mount releases it. */
+    return h->fd < 0 && errno == EAGAIN && wait ? ETIMEDOUT : errno_of(h->fd);
+}
+
+static void wait_token(struct worker *w, struct hold *h)
+{
+    char text[32];
+
+    (void)w;
+    h->token = token_of(read(h->fd, text, sizeof text - 1), text);
+}
+
+static int wait_check(struct worker *w, struct hold *h)
+{
+    return random_below(&w->random, 2) == 0 ? errno_of(fsync(h->fd)) : write_word(h->fd, "renew");
+}
+
+/* A check follows this.  It shows how long the lock was held, which the release cannot. */
+static void wait_work(struct worker *w)
+{
+    worker_pause_ms(w, 0, 2);
+}
+
+static int wait_release(struct worker *w, struct hold *h)
+{
+    (void)w;
+    (void)close(h->fd);
+    h->fd = -1;
+    return EINPROGRESS; /* close(2) does not wait for the release. */
+}
+
 /* ---- fcntl ---- */
 
 static int range_lock(const struct hold *h, int command, short type)
@@ -228,6 +271,14 @@ const struct style styles[] = {
      .token = token_by_text,
      .check = descriptor_check,
      .release = flock_release},
+    {.name = "wait",
+     .locks_of = "flock",
+     .can_wait = true,
+     .acquire = wait_acquire,
+     .token = wait_token,
+     .while_held = wait_work,
+     .check = wait_check,
+     .release = wait_release},
     {.name = "fcntl",
      .can_wait = true,
      .acquire = fcntl_acquire,

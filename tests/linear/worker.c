@@ -86,6 +86,7 @@ static bool answer_error(struct worker *w, unsigned n, uint64_t ns, int error)
     switch (error) {
     case ETIMEDOUT:
     case EINTR:
+    case EINPROGRESS:
         answer(w, n, ns, "unknown", "");
         return false;
     case ENOTCONN:
@@ -264,7 +265,8 @@ static void choose(struct worker *w, struct hold *h)
         key = "key.lock";
     else if (strcmp(w->style->name, "rename") == 0 && random_below(&w->random, 3) == 0)
         key = "key" OTHER;
-    (void)snprintf(h->path, sizeof h->path, "%s%u/%s", w->style->name, i, key);
+    const char *prefix = w->style->locks_of != NULL ? w->style->locks_of : w->style->name;
+    (void)snprintf(h->path, sizeof h->path, "%s%u/%s", prefix, i, key);
     h->shared = w->style->can_wait && random_below(&w->random, 3) == 0;
     h->lo = (unsigned)random_below(&w->random, 6);
     h->hi = h->lo + 1 + (unsigned)random_below(&w->random, 4);

@@ -32,8 +32,9 @@ struct hold {
  * (ECANCELED if no request was sent).  `acquire` stores in the hold what the others need. */
 struct style {
     const char *name;
-    bool lease;    /* The lock has a TTL and can be renewed. */
-    bool can_wait; /* Its acquire can wait in the queue. */
+    const char *locks_of; /* Optional: the style for whose locks this one competes. */
+    bool lease;           /* The lock has a TTL and can be renewed. */
+    bool can_wait;        /* Its acquire can wait in the queue. */
     int (*acquire)(struct worker *w, struct hold *h, bool wait);
     void (*token)(struct worker *w, struct hold *h); /* Find out h->token; optional. */
     int (*renew)(struct worker *w, struct hold *h);  /* NULL if no renewal is needed. */
