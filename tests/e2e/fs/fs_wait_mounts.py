@@ -15,7 +15,7 @@ from races import attempt, check_all, racing
 from stopping_jobs import crash, status_of, upgrade
 from two_hosts import LIMITS, wait_level
 from users_mount import UsersMount
-from wait_dirs import Contended, new_hosts, probe, queue, take, wait_name
+from wait_dirs import Contended, n_waiters, new_hosts, probe, queue, take, wait_name
 
 # seconds: 15
 OPTIONS = None
@@ -97,7 +97,19 @@ def test_restarts_keep_the_deadline():
         began = time.monotonic()
         waiter = in_background(probe, a, "job", "2s")
         wait_for("the deadline", 60, has_returned, 0.5)
-        assert waiter.result() == "EAGAIN" and time.monotonic() - began >= 2
+        assert waiter.result() == "EAGAIN" and time.monotonic() - began >= 2, waiter.result()
+
+
+def test_deadline_that_passes_during_a_restart_gives_eagain():
+    with racing() as race:
+        a, b = race.hosts()
+        take(b, "job")
+        waiter = in_background(probe, a, "job", "2s")
+        wait_for(lambda: waiter.done() or n_waiters(b, "job"))
+        os.kill(a.mount.daemon(), signal.SIGSTOP)
+        time.sleep(2)
+        crash(a.mount)
+        assert waiter.result(60) == "EAGAIN", waiter.result()
 
 
 def test_read_only_mount_locks_nothing():
