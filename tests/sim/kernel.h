@@ -15,7 +15,7 @@
 #include <fuse_lowlevel.h>
 #include <linux/fuse.h>
 
-#define CALL_NAME_BYTES 16u
+#define CALL_NAME_BYTES 32u
 #define CALL_TEXT_BYTES 64u
 #define THREAD_BIT      (UINT32_C(1) << 24) /* Added to a process ID: its second thread. */
 
@@ -86,6 +86,7 @@ struct inflight;
 struct kernel {
     struct site *site;
     struct fs *fs;                   /* Belongs to the current daemon. */
+    struct fuse_lowlevel_ops ops;    /* The current daemon's handlers. */
     TAILQ_HEAD(, kernel_call) calls; /* In the order in which they were made. */
     struct inflight *inflight;       /* Belongs to the current daemon. */
     LIST_HEAD(, fuse_req) requests;  /* The current daemon's requests; see libfuse.c. */
@@ -177,7 +178,7 @@ void call_getlk(struct kernel_call *c,
                 const struct flock *lock);
 
 /* Dispatch a message to its file system operation. */
-void message_process(fuse_req_t r, struct message *m);
+void message_process(const struct fuse_lowlevel_ops *ops, fuse_req_t r, struct message *m);
 
 /* ---- libfuse.c ---- */
 

@@ -53,7 +53,7 @@ void libfuse_process(struct kernel *k, const struct message *m)
     r->ctx = (struct fuse_ctx){.pid = (pid_t)m->head.pid};
     LIST_INSERT_HEAD(&k->requests, r, link);
     k->fs->current.unique = k->fs->current.unclaimed = r->unique;
-    message_process(r, &copy);
+    message_process(&k->ops, r, &copy);
 }
 
 static void request_free(fuse_req_t r)
@@ -88,6 +88,9 @@ static int answer(fuse_req_t r, int error, const struct answer *a)
 
 int fs_reply_err(fuse_req_t r, int error)
 {
+    struct reply_redirect redirect = request_id_take_redirect(r);
+    if (redirect.reply != NULL)
+        return redirect.reply(r, error, redirect.arg);
     return answer(r, error, &(struct answer){0});
 }
 

@@ -56,6 +56,7 @@ static int usage(void)
             "           [--mounts]           all clients are mounts\n"
             "           [--gates]            with --mounts: a new daemon runs before it replays\n"
             "           [--lock-first]       with --mounts: lock a lease before any command\n"
+            "           [--waits]            mounts whose processes also use wait directories\n"
             "           [--jobs]             mounts with lost= and grace= run trees of processes\n"
             "           [--lasting]          slow disks and links that never recover\n"
             "           [--overlap]          writers and tree waiters against overlapping readers\n"
@@ -134,6 +135,8 @@ static bool arguments_parse(struct arguments *a, int argc, char **argv)
             a->options.gates = true;
         else if (strcmp(argv[i], "--lock-first") == 0)
             a->options.locks_first = true;
+        else if (strcmp(argv[i], "--waits") == 0)
+            a->options.waits = a->options.mounts = true;
         else if (strcmp(argv[i], "--jobs") == 0)
             a->options.jobs = true;
         else if (strcmp(argv[i], "--lasting") == 0)
@@ -192,6 +195,8 @@ static void mounts_add(struct mount_counts *t, const struct mount_counts *m)
     t->fenced += m->fenced;
     t->confirmed += m->confirmed;
     t->directories += m->directories;
+    t->wait_grants += m->wait_grants;
+    t->wait_refusals += m->wait_refusals;
     t->jobs += m->jobs;
     t->stopped_jobs += m->stopped_jobs;
     t->killed_members += m->killed_members;
@@ -334,6 +339,8 @@ static void totals_print(const struct totals *t)
            "%llu directories renamed or removed\n",
            (unsigned long long)t->mounts.threads, (unsigned long long)t->mounts.fenced,
            (unsigned long long)t->mounts.confirmed, (unsigned long long)t->mounts.directories);
+    printf("their wait directories: %llu grants, %llu EAGAIN\n",
+           (unsigned long long)t->mounts.wait_grants, (unsigned long long)t->mounts.wait_refusals);
     printf("their jobs: %llu started, %llu stopped, %llu members killed\n",
            (unsigned long long)t->mounts.jobs, (unsigned long long)t->mounts.stopped_jobs,
            (unsigned long long)t->mounts.killed_members);
@@ -361,6 +368,8 @@ static bool seed_run(struct arguments *a, uint64_t seed, struct world *w, struct
                a->options.members ? " --members" : "", a->options.mounts ? " --mounts" : "");
         if (a->options.jobs)
             printf(" --jobs");
+        if (a->options.waits)
+            printf(" --waits");
         if (a->options.gates)
             printf(" --gates");
         if (a->options.locks_first)

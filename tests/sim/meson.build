@@ -60,6 +60,7 @@ sim_exe = executable(
     'mount_referent.c',
     'mount_reinstate.c',
     'mount_thread.c',
+    'mount_wait.c',
     'node.c',
     'operator.c',
     'outage.c',

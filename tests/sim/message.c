@@ -3,7 +3,6 @@
 #include "tests/sim/kernel.h"
 
 #include "fs/fuse/reply.h"
-#include "fs/ops/ops.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -193,38 +192,38 @@ void call_getlk(struct kernel_call *c,
 
 /* ---- To the mount ---- */
 
-static void process_by_name(fuse_req_t r, struct message *m)
+static void process_by_name(const struct fuse_lowlevel_ops *ops, fuse_req_t r, struct message *m)
 {
     const char *name = m->names[0];
     uint64_t parent = m->head.nodeid;
     switch (m->head.opcode) {
     case FUSE_LOOKUP:
-        ops_lookup(r, parent, name);
+        ops->lookup(r, parent, name);
         break;
     case FUSE_UNLINK:
-        ops_unlink(r, parent, name);
+        ops->unlink(r, parent, name);
         break;
     case FUSE_RMDIR:
-        ops_rmdir(r, parent, name);
+        ops->rmdir(r, parent, name);
         break;
     case FUSE_MKDIR:
-        ops_mkdir(r, parent, name, (mode_t)m->number);
+        ops->mkdir(r, parent, name, (mode_t)m->number);
         break;
     case FUSE_LINK:
-        ops_link(r, m->other, parent, name);
+        ops->link(r, m->other, parent, name);
         break;
     case FUSE_RENAME2:
-        ops_rename(r, parent, name, m->other, m->names[1], 0);
+        ops->rename(r, parent, name, m->other, m->names[1], 0);
         break;
     case FUSE_CREATE:
-        ops_create(r, parent, name, (mode_t)m->number, &m->fi);
+        ops->create(r, parent, name, (mode_t)m->number, &m->fi);
         break;
     default:
         abort();
     }
 }
 
-void message_process(fuse_req_t r, struct message *m)
+void message_process(const struct fuse_lowlevel_ops *ops, fuse_req_t r, struct message *m)
 {
     struct fuse_file_info *fi = m->has_fi ? &m->fi : NULL;
     uint64_t ino = m->head.nodeid;
@@ -233,40 +232,40 @@ void message_process(fuse_req_t r, struct message *m)
         (void)fs_reply_err(r, 0);
         break;
     case FUSE_FORGET:
-        ops_forget(r, ino, (uint64_t)m->number);
+        ops->forget(r, ino, (uint64_t)m->number);
         break;
     case FUSE_OPEN:
-        ops_open(r, ino, fi);
+        ops->open(r, ino, fi);
         break;
     case FUSE_FLUSH:
-        ops_flush(r, ino, fi);
+        ops->flush(r, ino, fi);
         break;
     case FUSE_RELEASE:
-        ops_release(r, ino, fi);
+        ops->release(r, ino, fi);
         break;
     case FUSE_FSYNC:
-        ops_fsync(r, ino, 0, fi);
+        ops->fsync(r, ino, 0, fi);
         break;
     case FUSE_READ:
-        ops_read(r, ino, m->size, m->off, fi);
+        ops->read(r, ino, m->size, m->off, fi);
         break;
     case FUSE_WRITE:
-        ops_write(r, ino, m->text, m->size, m->off, fi);
+        ops->write(r, ino, m->text, m->size, m->off, fi);
         break;
     case FUSE_SETATTR:
-        ops_setattr(r, ino, &m->attr, m->number, fi);
+        ops->setattr(r, ino, &m->attr, m->number, fi);
         break;
     case FUSE_GETLK:
-        ops_getlk(r, ino, fi, &m->lock);
+        ops->getlk(r, ino, fi, &m->lock);
         break;
     case FUSE_SETLK:
     case FUSE_SETLKW:
         if (m->number != 0)
-            ops_flock(r, ino, fi, m->number);
+            ops->flock(r, ino, fi, m->number);
         else
-            ops_setlk(r, ino, fi, &m->lock, m->head.opcode == FUSE_SETLKW);
+            ops->setlk(r, ino, fi, &m->lock, m->head.opcode == FUSE_SETLKW);
         break;
     default:
-        process_by_name(r, m);
+        process_by_name(ops, r, m);
     }
 }

@@ -54,7 +54,7 @@ struct mount_counts {
     uint64_t calls, leases, renamed, flocks, ranges, refused, deadlocks, waits, renewals,
         interrupts, kills, daemon_kills, stale, timeouts, written, removed, taken_over, reinstated,
         done_after_heal, killed_daemons, gone_on, given_up, kept, threads, fenced, confirmed,
-        directories, jobs, stopped_jobs, killed_members;
+        directories, jobs, stopped_jobs, killed_members, wait_grants, wait_refusals;
 };
 struct mount_counts mount_counts(const struct mount *m);
 

@@ -133,7 +133,7 @@ void mount_check_lease_loss(const struct mount *m, uint64_t token)
     }
 }
 
-static void take_fsync_result(struct process *p, struct file *f, int error)
+void process_take_fsync_result(struct process *p, struct file *f, int error)
 {
     if (error == 0 && f->is_stale)
         process_fail(p, "fsync confirms a lock that it has reported as lost");
@@ -154,7 +154,7 @@ static bool probe(struct process *p, struct file *f)
     int error = c->state == CALL_ANSWERED ? c->answer.error : EINTR;
     world_trace(p->mount->site.world, "process %u.%u: fsync in another thread: result %d",
                 p->mount->site.number, p->slot, error);
-    take_fsync_result(p, f, error);
+    process_take_fsync_result(p, f, error);
     return error == 0;
 }
 
@@ -183,7 +183,7 @@ static void on_synced(struct process *p, const struct answer *a)
     static const int expected[] = {ESTALE, 0};
     process_expects(p, "fsync", a->error, expected);
     if (p->made == 0) /* Otherwise the descriptor is that of the link's source. */
-        take_fsync_result(p, &p->files[0], a->error);
+        process_take_fsync_result(p, &p->files[0], a->error);
     if (a->error == ESTALE && process_chance(p, 700))
         process_close_all(p);
 }
@@ -272,6 +272,12 @@ static struct search locks_in_table(const struct process *p, const struct lock_t
         s.file_id = 0; /* The lock may have stayed with the name of a removed file. */
     lock_session_holds(t, p->session_id, visit_lock, &s);
     return s;
+}
+
+bool process_has_new_hold(const struct process *p)
+{
+    const struct lock_table *t = world_table(p->mount->site.world);
+    return t != NULL && locks_in_table(p, t).is_found;
 }
 
 static bool visit_own_lease(void *arg, const struct lock_hold_view *h)

@@ -432,6 +432,18 @@ static bool explains_lock(const struct refusal *r, int error)
             had(r, asked, FACT_HOLD | FACT_WAITER, conflicts) || was_tree_locked(r, conflicts));
 }
 
+/* An open in a wait directory has no file yet, so only the loss of its directory makes it stale. */
+static bool explains_wait(const struct refusal *r, int error)
+{
+    const struct process *p = r->process;
+    if (error == ESTALE)
+        return r->has_lost_directory || process_may_be_moved(p, p->path) ||
+               p->timed_out_until_ns != 0;
+    if (error == EISDIR)
+        return had(r, r->object, FACT_DIRECTORY | FACT_LEASE, is_directory);
+    return explains_lock(r, error);
+}
+
 /* `renew` and `keep` fail if the caller has a lock instead of its lease.  A creator avoids that only
  * while its file has just the name of that lease. */
 static bool cannot_become_lease(const struct refusal *r)
@@ -534,6 +546,8 @@ static bool explains_operation(const struct refusal *r, int error)
     case FUSE_SETLK:
     case FUSE_SETLKW:
         return explains_lock(r, error);
+    case FUSE_OPEN:
+        return r->process->wait.is_used && explains_wait(r, error);
     case FUSE_GETLK:
         return error == ESTALE && explains_lock(r, error);
     case FUSE_READ:

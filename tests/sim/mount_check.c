@@ -2,6 +2,7 @@
 #include "tests/sim/mount_internal.h"
 
 #include "fs/compat/core/features.h"
+#include "fs/wait/internal.h"
 #include "raftstore/client/internal.h"
 #include "raftstore/lock/resolve.h"
 #include "tests/sim/jobs/jobs.h"
@@ -25,6 +26,8 @@ static void check_inode(void *arg, uint64_t ino, uint64_t n_lookups)
     struct mount *m = arg;
     const struct inode *i = inode_get(&m->daemon->fs.inodes, ino);
     uint64_t n = i != NULL ? i->n_lookups : 0;
+    if (inode_is_wait_node(ino)) /* The daemon does not count these lookups. */
+        return;
     if (n != n_lookups + n_on_their_way(&m->kernel, ino))
         world_fail(m->site.world,
                    "mount %u: inode %llx was looked up %llu times, the kernel says %llu",
@@ -212,6 +215,9 @@ void mount_check_end(struct mount *m, const struct lock_table *t)
         sim_jobs_check_end(m);
     if (m->mounted && TAILQ_EMPTY(&m->kernel.calls) && !LIST_EMPTY(&m->daemon->fs.handles))
         world_fail(m->site.world, "mount %u has a file open that was closed", m->site.number);
+    if (m->mounted && !LIST_EMPTY(&m->daemon->fs.wait->openings))
+        world_fail(m->site.world, "mount %u keeps a finished open in a wait directory",
+                   m->site.number);
     if (m->mounted)
         mount_check_inodes(m);
     check_holds(&s);

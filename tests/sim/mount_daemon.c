@@ -7,6 +7,7 @@
 #include "fs/loss/lock_lost.h"
 #include "fs/recovery/inflight.h"
 #include "fs/recovery/restore.h"
+#include "fs/wait/wait.h"
 #include "raftstore/client/internal.h"
 #include "tests/sim/cable.h"
 #include "tests/sim/outage.h"
@@ -238,6 +239,8 @@ static void begin(struct mount *m, struct records *records)
     m->site.kernel = &m->kernel;
     fs_init(&m->daemon->fs, &m->site.loop, &m->options, "", "/locks", host, records,
             m->daemon->journal);
+    m->kernel.ops = fs_ops;
+    wait_install(&m->daemon->fs, &m->kernel.ops);
     m->kernel.inflight = inflight_new(&m->daemon->fs, DEVICE_FD);
     m->site.on_turn = on_turn;
     m->daemon->fs.namer.nonce = (uint32_t)world_below(m->site.world, UINT32_MAX);

@@ -26,7 +26,8 @@ static void check_handle(struct mount *m, const struct handle *h)
 {
     const struct inode *i = h->inode;
     CHECK(i->n_open > 0 && h->referent.scope != SCOPE_FILE_BY_NAME);
-    CHECK(!h->fs->options->files || h->referent.scope == SCOPE_FILE);
+    /* An open in a wait directory locks the name on every kind of mount. */
+    CHECK(!h->fs->options->files || handle_is_wait(h) || h->referent.scope == SCOPE_FILE);
     CHECK(h->lease == NULL || i->kind == INODE_HOLD);
     switch (h->referent.kind) {
     case REFERENT_NEW_NAME:

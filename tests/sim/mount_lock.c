@@ -339,7 +339,7 @@ void process_begin_locks(struct process *p)
 
 bool process_try(struct process *p)
 {
-    if (p->state != LOCKS || process_is_in_call(p) || p->killed || p->is_closing)
+    if (p->state != LOCKS || p->wait.is_used || process_is_in_call(p) || p->killed || p->is_closing)
         return false;
     struct want want = some_want(p);
     want.sleep = false;

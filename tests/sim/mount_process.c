@@ -259,7 +259,7 @@ static void check_returns(const struct process *p, const struct call_record *r)
     uint64_t since_ns = r->pending->sent_ns > m->awake_ns ? r->pending->sent_ns : m->awake_ns;
     if (r->is_blocking && r->signaled_ns > since_ns)
         since_ns = r->signaled_ns;
-    if (mount_now_ns(m) > since_ns + m->options.timeout_ms * NS_PER_MS + SLACK_NS)
+    if (mount_now_ns(m) > since_ns + (m->options.timeout_ms + r->extra_ms) * NS_PER_MS + SLACK_NS)
         process_fail(p, "a call does not return");
 }
 
@@ -372,6 +372,7 @@ static void become_idle(struct process *p)
                           .pid = p->pid,
                           .shell = p->shell,
                           .timed_out_until_ns = p->timed_out_until_ns,
+                          .last_wait_ms = p->last_wait_ms,
                           .killed = p->killed || p->must_exit,
                           .has_orphaned_lease = p->has_orphaned_lease,
                           .has_orphans = p->has_orphans || p->has_used_thread};
@@ -458,7 +459,7 @@ static void disturb(struct process *p)
         be_killed(p);
     else if (waits_alone && other->fi.fh != 0 && process_chance(p, 100))
         process_close_in_thread(p, other);
-    else if (waits_alone && process_chance(p, 60))
+    else if (waits_alone && !p->wait.is_used && process_chance(p, 60))
         process_start_thread(p);
 }
 
@@ -486,7 +487,9 @@ static void on_path_chosen(struct process *p, const struct answer *a)
 {
     uint64_t what = world_below(p->mount->site.world, 100);
     (void)a;
-    if (what < 28)
+    if (world_has_waits(p->mount->site.world) && process_chance(p, 400))
+        process_begin_wait(p);
+    else if (what < 28)
         process_begin_lease(p);
     else if (what < 34)
         process_begin_mkdir(p);
@@ -559,6 +562,8 @@ void process_think(struct process *p)
         be_killed(p);
     else if (p->state == LEASE)
         process_act_lease(p, quiet);
+    else if (p->wait.is_used)
+        process_act_wait(p, quiet);
     else if (p->state == LOCKS)
         process_act_locks(p, quiet);
     else if (p->state == WRITES)

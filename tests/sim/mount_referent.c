@@ -4,6 +4,8 @@
  * depend on what the mount has looked up, the result contains every possibility. */
 #include "tests/sim/process.h"
 
+#include "fs/inode/inode.h"
+
 #include <assert.h>
 #include <string.h>
 
@@ -120,6 +122,8 @@ uint64_t names_below(uint64_t directories, const char *name)
 
 uint64_t process_names(const struct process *p, fuse_ino_t parent, const char *name)
 {
+    if (inode_is_wait_node(parent))
+        parent = process_parent(p, p->path);
     if (parent == FUSE_ROOT_ID)
         return timeline_name(bytes_str(name));
     return names_below(process_referent(p, parent).names, name);

@@ -103,6 +103,11 @@ uint64_t outage_delay_ms(const struct world *w, unsigned client)
     return (ns + ns / 256) / MS + 1; /* The client's clock can be fast. */
 }
 
+bool outage_is_fault(uint64_t delay_ms)
+{
+    return delay_ms * MS > REQUEST_NS + 2 * SAMPLE_NS;
+}
+
 void outage_check_session_loss(struct world *w, unsigned client, uint64_t ttl_ms)
 {
     if (!outage_may_expire(w, client, ttl_ms))

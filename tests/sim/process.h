@@ -6,6 +6,7 @@
  *     mount_lock.c      flock and fcntl locks
  *     mount_reinstate.c a lock that precedes the first command of a lease
  *     mount_thread.c    a second thread that locks through the same descriptor
+ *     mount_wait.c      opens in wait directories
  *     mount_file.c      small files
  *     mount_name.c      renames, links and unlinks of files that may be locked
  *     mount_path.c      lookups, subdirectories, and the file that each inode stands for
@@ -106,6 +107,7 @@ struct call_record {
     uint64_t since_index; /* The newest acknowledged log index when the call began. */
     uint32_t level;       /* mount.site.level when the call began. */
     bool is_blocking;     /* It waits for a lock without a timeout. */
+    uint64_t extra_ms;    /* How much longer than `timeout=` it may take. */
     bool grants_lease;
     uint64_t lease_token; /* The lease that its command renames or gives a note, or 0. */
     bool has_seen_end;    /* A hold that was granted during the call has also ended during it. */
@@ -119,6 +121,15 @@ struct call_record {
     bool had_locks;   /* The caller had an flock or fcntl lock when the call began. */
     bool had_file;    /* The file of its descriptors was known at that time. */
     bool was_unbound; /* answer.was_unbound */
+};
+
+/* An open in a wait directory, including its repetitions after signals. */
+struct wait_call {
+    bool is_used;
+    char directory[CALL_NAME_BYTES];
+    uint64_t ms;
+    uint64_t began_ns;    /* The mount's clock at the first OPEN; 0 until that returns. */
+    uint64_t since_index; /* The newest acknowledged log index before that. */
 };
 
 enum change_kind {
@@ -199,6 +210,9 @@ struct process {
     struct want want;
     uint64_t asked_ns; /* World time at which the latest lock call began. */
     uint64_t rival; /* When the current call began: the token in its way, or the file it reads. */
+
+    struct wait_call wait;
+    uint64_t last_wait_ms; /* The duration of the latest such open, on any path. */
 
     /* Fields for states LEASE and LOCKS. */
     bool is_lost;            /* A call has reported the loss of a lock. */
@@ -362,6 +376,9 @@ void mount_check_lease_loss(const struct mount *m, uint64_t token);
 /* kernel_call.check of a call that grants a lock. */
 void process_check_grant(void *arg, const struct answer *a);
 void process_fsync(struct process *p);
+void process_take_fsync_result(struct process *p, struct file *f, int error);
+/* Return true if the cluster has a lock that the process has got since it chose its path. */
+bool process_has_new_hold(const struct process *p);
 
 /* Return true if the table has a hold of process `pid` that satisfies `fence`. */
 bool mount_has_hold(const struct mount *m,
@@ -442,6 +459,11 @@ void process_take(struct process *p, const struct want *want);
 
 /* Request an overlapping lock in a second thread, while the main thread waits for one. */
 void process_start_thread(struct process *p);
+
+/* ---- mount_wait.c ---- */
+
+void process_begin_wait(struct process *p);
+void process_act_wait(struct process *p, bool quiet);
 
 /* ---- mount_reinstate.c ---- */
 

@@ -276,6 +276,7 @@ struct lasting {
 
 struct options {
     bool gates;       /* A new daemon's loop runs before the replay, as after a crash. */
+    bool waits;       /* Processes also lock through wait directories. */
     bool locks_first; /* Processes lock their leases before the first command. */
     bool lasting;     /* Run lasting.c instead of clients and passing faults. */
     uint64_t seed;

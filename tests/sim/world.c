@@ -75,6 +75,11 @@ bool world_has_gates(const struct world *w)
     return w->options.gates;
 }
 
+bool world_has_waits(const struct world *w)
+{
+    return w->options.waits;
+}
+
 bool world_locks_first(const struct world *w)
 {
     return w->options.locks_first;

@@ -41,6 +41,7 @@ uint64_t world_now_ns(const struct world *w);
 bool world_has_gates(const struct world *w);   /* The option --gates. */
 bool world_locks_first(const struct world *w); /* The option --lock-first. */
 bool world_has_jobs(const struct world *w);    /* The option --jobs. */
+bool world_has_waits(const struct world *w);   /* The option --waits. */
 bool world_is_healed(const struct world *w);
 uint64_t world_healed_ns(const struct world *w);
 unsigned world_n_nodes(const struct world *w);

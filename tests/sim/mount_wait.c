@@ -1,0 +1,214 @@
+/* Opens in wait directories (the option --waits).
+ *
+ * A successful open counts as an flock, so mount_belief.c checks its exclusion. */
+#include "tests/sim/process.h"
+
+#include "fs/config/wait_spec.h"
+#include "tests/sim/outage.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static void resolve(struct process *p);
+
+/* ---- The result of the open ---------------------------------------------------------------- */
+
+static bool has_waited(const struct process *p, uint64_t ms)
+{
+    return mount_now_ns(p->mount) - p->wait.began_ns >= ms * NS_PER_MS;
+}
+
+/* Without a quorum, an open fails at its deadline, or after `timeout=` if it has not yet queued. */
+static bool may_time_out(const struct process *p)
+{
+    const struct mount *m = p->mount;
+    return (has_waited(p, p->wait.ms) || has_waited(p, m->options.timeout_ms - 1)) &&
+           (outage_is_fault(p->call.outage_ms) || mount_incidents(m).n_busy != p->opened.n_busy);
+}
+
+static bool has_cause(const struct process *p, int error)
+{
+    if (error == EOPNOTSUPP)
+        return p->first_level < LOCK_LEVEL_LIVENESS;
+    if (error == EISDIR)
+        return process_explains(p, &p->call, error);
+    return (error == ETIMEDOUT && may_time_out(p)) || process_has_cause(p, &p->call, error);
+}
+
+static void check_busy(struct process *p)
+{
+    p->mount->counts.wait_refusals++;
+    if (!has_waited(p, p->wait.ms))
+        process_fail(p, "an open in %s fails with EAGAIN before its deadline", p->wait.directory);
+    if (!p->has_orphans && !process_may_have_lost(p) && process_has_new_hold(p))
+        process_fail(p, "an open in %s fails with EAGAIN, but holds the lock", p->wait.directory);
+}
+
+static void on_failed(struct process *p, int error)
+{
+    if (!has_cause(p, error))
+        process_fail(p, "an open in %s fails without a cause: %s", p->wait.directory,
+                     strerror(error));
+    if (error == EAGAIN) {
+        check_busy(p);
+    } else {
+        p->has_orphans = true;
+        p->orphaned_ns = mount_now_ns(p->mount);
+    }
+    process_put(p, &p->source);
+    if (error == EINTR && !p->killed && process_chance(p, 700))
+        resolve(p);
+    else
+        process_close_all(p);
+}
+
+static void on_opened(struct process *p, const struct answer *a)
+{
+    if (p->wait.began_ns == 0)
+        p->wait.began_ns = a->sent_ns;
+    if (a->error != 0) {
+        on_failed(p, a->error);
+        return;
+    }
+    p->files[0] = (struct file){.ino = p->source, .fi = a->fi, .path = p->path};
+    if (!process_may_be_moved(p, p->path))
+        p->files[0].since_index = p->wait.since_index + 1;
+    p->source = 0;
+    p->mount->counts.wait_grants++;
+    process_take(p, &p->want);
+    process_believes(p);
+    process_check_holds(p);
+}
+
+/* ---- The path ------------------------------------------------------------------------------ */
+
+/* Keep the node that a lookup has found.  Return: false if the system call ends. */
+static bool take_node(struct process *p, const struct answer *a)
+{
+    process_put(p, &p->source);
+    if (a->error == 0)
+        p->source = a->entry.ino;
+    else if ((a->error != EINTR && a->error != EIO) || !process_has_cause(p, &p->call, a->error))
+        process_fail(p, "a lookup of %s fails: %s", p->wait.directory, strerror(a->error));
+    if (a->error == 0 && !p->killed)
+        return true;
+    process_close_all(p);
+    return false;
+}
+
+static void on_name(struct process *p, const struct answer *a)
+{
+    if (!take_node(p, a))
+        return;
+    /* The call declares no change, so mount_effects.c reports a truncation. */
+    struct fuse_file_info fi = process_new_file(p, O_RDWR | (process_chance(p, 300) ? O_TRUNC : 0));
+    struct kernel_call *c = process_call(p, p->wait.directory, on_opened);
+    c->check = process_check_grant;
+    p->state = LOCKS;
+    p->asked[BY_FLOCK] = p->has_flocked = true;
+    p->call.is_blocking = p->wait.ms == WAIT_FOREVER_MS;
+    /* A query can precede the wait, and a last attempt follows it. */
+    p->call.extra_ms = p->call.is_blocking ? 0 : p->wait.ms + p->mount->options.timeout_ms;
+    call_open(c, p->source, &fi);
+}
+
+static void on_directory(struct process *p, const struct answer *a)
+{
+    if (take_node(p, a))
+        call_lookup(process_call(p, "look up in a wait directory:", on_name), p->source,
+                    world_name(p->path));
+}
+
+static void resolve(struct process *p)
+{
+    p->call.continues |= p->wait.began_ns != 0; /* A repeated call continues the same wait. */
+    call_lookup(process_call(p, "look up a wait directory for", on_directory),
+                process_parent(p, p->path), p->wait.directory);
+}
+
+static uint64_t some_duration_ms(struct world *w)
+{
+    uint64_t what = world_below(w, 100);
+    if (what < 15)
+        return 0;
+    if (what < 35)
+        return WAIT_FOREVER_MS;
+    /* A deadline within a round trip races the grant of a free lock. */
+    return what < 60 ? world_between(w, 1, 8) : world_lasting(w, 8, 800);
+}
+
+void process_begin_wait(struct process *p)
+{
+    struct world *w = p->mount->site.world;
+    char duration[24] = "forever";
+    uint64_t ms = some_duration_ms(w);
+    /* The mount would take the same call for a repetition of the interrupted one. */
+    while (p->has_orphans && ms == p->last_wait_ms)
+        ms = some_duration_ms(w);
+    p->last_wait_ms = ms;
+    p->wait = (struct wait_call){.is_used = true, .ms = ms, .since_index = world_acked_index(w)};
+    p->want = (struct want){.kind = BY_FLOCK,
+                            .mode = world_chance(w, 300) ? SHARED : EXCLUSIVE,
+                            .to = APP_PARTS - 1,
+                            .file = &p->files[0]};
+    if (ms != WAIT_FOREVER_MS)
+        (void)snprintf(duration, sizeof duration, "%" PRIu64 "%s", ms, ms != 0 ? "ms" : "");
+    (void)snprintf(p->wait.directory, sizeof p->wait.directory, ".wait=%.16s%s", duration,
+                   p->want.mode == SHARED ? ",shared" : "");
+    resolve(p);
+}
+
+/* ---- The descriptor ------------------------------------------------------------------------ */
+
+/* Reading and writing `renew` report a loss as fsync(2) does. */
+static void on_used(struct process *p, const struct answer *a)
+{
+    static const int expected[] = {ESTALE, 0};
+    process_expects(p, "read or renew in a wait directory", a->error, expected);
+    process_take_fsync_result(p, &p->files[0], a->error);
+}
+
+static bool was_granted(const struct process *p, uint64_t token)
+{
+    const struct world *w = p->mount->site.world;
+    for (size_t i = timeline_now(w) + 1; i-- > 0;) {
+        struct facts state = timeline_at(w, i);
+        for (const struct fact *f = state.begin; f != state.end; f++) {
+            if (f->type == FACT_LOCK && f->id == token)
+                return f->mount == p->mount && f->pid == p->pid && token > p->first_token;
+        }
+    }
+    return false;
+}
+
+static void on_read(struct process *p, const struct answer *a)
+{
+    char text[32] = "", *end;
+    on_used(p, a);
+    if (a->error != 0)
+        return;
+    if (a->data != NULL && a->size < sizeof text)
+        memcpy(text, a->data, a->size);
+    uint64_t token = strtoull(text, &end, 10);
+    if (strcmp(end, "\n") != 0 || !was_granted(p, token))
+        process_fail(p, "it reads %" PRIu64 ", which is not the token of its lock", token);
+}
+
+void process_act_wait(struct process *p, bool quiet)
+{
+    const struct file *f = &p->files[0];
+    uint64_t what = quiet ? 0 : world_below(p->mount->site.world, 100);
+    if (what < 35)
+        process_close_all(p);
+    else if (what < 55)
+        call_read(process_call(p, "read the token of", on_read), f->ino, 4096, 0, &f->fi);
+    else if (what < 70)
+        call_write(process_call(p, "renew", on_used), f->ino, "renew\n", 0, &f->fi);
+    else if (what < 85)
+        process_fsync(p);
+    else
+        process_change_name(p);
+}
