@@ -259,6 +259,8 @@ void check_belief(struct world *w, const struct client *c, unsigned path)
         const struct app_belief now_theirs = belief_now(w, other, path), *theirs = &now_theirs;
         if (other == c || !beliefs_meet(mine, theirs) || world_taken(w, theirs->token) != 0)
             continue;
+        if (!both_confirm(c, other))
+            continue;
         if (mine->limit != 0 && theirs->limit != 0) {
             n_slots++;
             limit = theirs->limit < limit ? theirs->limit : limit;
@@ -268,8 +270,6 @@ void check_belief(struct world *w, const struct client *c, unsigned path)
                            n_slots, path, limit);
             continue;
         }
-        if (!both_confirm(c, other))
-            continue;
         world_fail(w, "clients %u (token %llu) and %u (token %llu) both hold path %u", c->number,
                    (unsigned long long)mine->token, other->number,
                    (unsigned long long)theirs->token, path);

@@ -36,7 +36,7 @@ static bool relies_on_locks(const struct process *p)
 
 static struct app_belief locks_belief(const struct process *p)
 {
-    struct app_belief b = {.token = ANY_TOKEN};
+    struct app_belief b = {.token = ANY_TOKEN, .limit = p->wait.limit};
     for (unsigned i = 0; i < APP_PARTS; i++) {
         b.shared |= (unsigned)(mode_of_part(p, i) == SHARED) << i;
         b.exclusive |= (unsigned)(mode_of_part(p, i) == EXCLUSIVE) << i;

@@ -4,6 +4,7 @@
 #include "tests/sim/process.h"
 
 #include "fs/config/wait_spec.h"
+#include "tests/sim/cable.h"
 #include "tests/sim/outage.h"
 
 #include <errno.h>
@@ -11,6 +12,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define REPEAT_NS   (10 * NS_PER_MS) /* A call that is repeated this soon keeps its deadline. */
+#define LATE_MS     1000u /* Without faults, the last attempt ends this soon after the deadline. */
+#define CRASH_STEPS 20u
 
 static void resolve(struct process *p);
 
@@ -38,11 +43,21 @@ static bool has_cause(const struct process *p, int error)
     return (error == ETIMEDOUT && may_time_out(p)) || process_has_cause(p, &p->call, error);
 }
 
+static bool is_late(const struct process *p)
+{
+    const struct mount *m = p->mount;
+    return !outage_is_fault(p->call.outage_ms) && m->awake_ns < p->wait.began_ns &&
+           mount_incidents(m).n_busy == p->opened.n_busy &&
+           mount_now_ns(m) > p->wait.queued_ns + (p->wait.ms + LATE_MS) * NS_PER_MS;
+}
+
 static void check_busy(struct process *p)
 {
     p->mount->counts.wait_refusals++;
     if (!has_waited(p, p->wait.ms))
         process_fail(p, "an open in %s fails with EAGAIN before its deadline", p->wait.directory);
+    if (is_late(p))
+        process_fail(p, "an open in %s fails long after its deadline", p->wait.directory);
     if (!p->has_orphans && !process_may_have_lost(p) && process_has_new_hold(p))
         process_fail(p, "an open in %s fails with EAGAIN, but holds the lock", p->wait.directory);
 }
@@ -67,6 +82,8 @@ static void on_failed(struct process *p, int error)
 
 static void on_opened(struct process *p, const struct answer *a)
 {
+    if (p->wait.began_ns == 0 || a->sent_ns > p->orphaned_ns + REPEAT_NS)
+        p->wait.queued_ns = a->sent_ns;
     if (p->wait.began_ns == 0)
         p->wait.began_ns = a->sent_ns;
     if (a->error != 0) {
@@ -81,6 +98,34 @@ static void on_opened(struct process *p, const struct answer *a)
     process_take(p, &p->want);
     process_believes(p);
     process_check_holds(p);
+}
+
+/* ---- Faults -------------------------------------------------------------------------------- */
+
+static void on_fault(struct call *c)
+{
+    struct process *p = c->arg;
+    struct mount *m = p->mount;
+    struct world *w = m->site.world;
+    if (p->call.pending == NULL || p->n_call != c->a || m->asleep_ns > world_now_ns(w))
+        return;
+    site_enter(&m->site);
+    if (!world_is_healed(w) && world_chance(w, 500))
+        keeper_plan(m, CRASH_STEPS);
+    if (!world_is_healed(w) && world_chance(w, 100))
+        world_cut_off(w, m->site.number, false,
+                      world_below(w, 2 * m->options.session_ttl_ms * NS_PER_MS));
+    if (world_chance(w, 500))
+        process_signal_call(p, &p->call);
+}
+
+/* Random faults rarely hit the first round trip or the deadline, where the state changes. */
+static void plan_fault(struct process *p)
+{
+    struct world *w = p->mount->site.world;
+    bool at_deadline = p->wait.ms != 0 && p->wait.ms != WAIT_FOREVER_MS && world_chance(w, 600);
+    uint64_t delay_ns = at_deadline ? (p->wait.ms - 1) * NS_PER_MS : 0;
+    world_call(w, delay_ns + world_below(w, 4 * NS_PER_MS), on_fault, p)->a = p->n_call;
 }
 
 /* ---- The path ------------------------------------------------------------------------------ */
@@ -112,6 +157,8 @@ static void on_name(struct process *p, const struct answer *a)
     p->call.is_blocking = p->wait.ms == WAIT_FOREVER_MS;
     /* A query can precede the wait, and a last attempt follows it. */
     p->call.extra_ms = p->call.is_blocking ? 0 : p->wait.ms + p->mount->options.timeout_ms;
+    if (process_chance(p, 300))
+        plan_fault(p);
     call_open(c, p->source, &fi);
 }
 
@@ -137,7 +184,7 @@ static uint64_t some_duration_ms(struct world *w)
     if (what < 35)
         return WAIT_FOREVER_MS;
     /* A deadline within a round trip races the grant of a free lock. */
-    return what < 60 ? world_between(w, 1, 8) : world_lasting(w, 8, 800);
+    return what < 60 ? world_between(w, 1, 8) : world_lasting(w, 8, 1500);
 }
 
 void process_begin_wait(struct process *p)
@@ -154,10 +201,13 @@ void process_begin_wait(struct process *p)
                             .mode = world_chance(w, 300) ? SHARED : EXCLUSIVE,
                             .to = APP_PARTS - 1,
                             .file = &p->files[0]};
+    p->wait.limit = p->want.mode == EXCLUSIVE && world_chance(w, 300) ? 2 : 0;
     if (ms != WAIT_FOREVER_MS)
         (void)snprintf(duration, sizeof duration, "%" PRIu64 "%s", ms, ms != 0 ? "ms" : "");
     (void)snprintf(p->wait.directory, sizeof p->wait.directory, ".wait=%.16s%s", duration,
-                   p->want.mode == SHARED ? ",shared" : "");
+                   p->want.mode == SHARED ? ",shared"
+                   : p->wait.limit != 0   ? ",limit=2"
+                                          : "");
     resolve(p);
 }
 

@@ -128,6 +128,8 @@ struct wait_call {
     bool is_used;
     char directory[CALL_NAME_BYTES];
     uint64_t ms;
+    uint32_t limit;       /* The slots of a semaphore, or 0. */
+    uint64_t queued_ns;   /* The latest OPEN that was not a prompt repetition. */
     uint64_t began_ns;    /* The mount's clock at the first OPEN; 0 until that returns. */
     uint64_t since_index; /* The newest acknowledged log index before that. */
 };
