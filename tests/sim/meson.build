@@ -100,6 +100,7 @@ foreach name, args : {
   'sim-quick': ['--seeds', '101-104'],
   'sim-quick-members': ['--seeds', '41-42', '--members'],
   'sim-quick-mounts': ['--seeds', '33-35', '--mounts'],
+  'sim-quick-waits': ['--seeds', '2-3', '--waits'],
   'sim-quick-jobs': ['--seeds', '1-10', '--jobs'],
   'sim-quick-child-of-second-loss': ['--seeds', '76-76', '--jobs'],
   'sim-quick-failure-before-search': ['--seeds', '105-105', '--jobs'],
@@ -183,6 +184,7 @@ test(
   suite: ['sim', 'slow'],
   timeout: 180,
 )
+test('sim-waits', sim_exe, args: ['--seeds', '4-15', '--waits', '--gates'], suite: ['sim', 'slow'], timeout: 180)
 test('sim-jobs', sim_exe, args: ['--seeds', '11-60', '--jobs'], suite: ['sim', 'slow'], timeout: 180)
 test(
   'sim-jobs-gates',
