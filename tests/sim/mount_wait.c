@@ -26,12 +26,18 @@ static bool has_waited(const struct process *p, uint64_t ms)
     return mount_now_ns(p->mount) - p->wait.began_ns >= ms * NS_PER_MS;
 }
 
+static bool had_fault(const struct process *p)
+{
+    const struct mount *m = p->mount;
+    return outage_is_fault(m->site.world, m->site.number, p->call.outage_ms) ||
+           mount_incidents(m).n_busy != p->opened.n_busy;
+}
+
 /* Without a quorum, an open fails at its deadline, or after `timeout=` if it has not yet queued. */
 static bool may_time_out(const struct process *p)
 {
     const struct mount *m = p->mount;
-    return (has_waited(p, p->wait.ms) || has_waited(p, m->options.timeout_ms - 1)) &&
-           (outage_is_fault(p->call.outage_ms) || mount_incidents(m).n_busy != p->opened.n_busy);
+    return (has_waited(p, p->wait.ms) || has_waited(p, m->options.timeout_ms - 1)) && had_fault(p);
 }
 
 static bool has_cause(const struct process *p, int error)
@@ -46,8 +52,8 @@ static bool has_cause(const struct process *p, int error)
 static bool is_late(const struct process *p)
 {
     const struct mount *m = p->mount;
-    return !outage_is_fault(p->call.outage_ms) && m->awake_ns < p->wait.began_ns &&
-           mount_incidents(m).n_busy == p->opened.n_busy &&
+    return !had_fault(p) && m->awake_ns < p->wait.began_ns &&
+
            mount_now_ns(m) > p->wait.queued_ns + (p->wait.ms + LATE_MS) * NS_PER_MS;
 }
 

@@ -54,6 +54,12 @@ static void observe_client(struct world *w, struct client *c)
         k->served_ns = w->now_ns - REQUEST_NS - (w->now_ns < w->service.lossy_ns ? RESEND_NS : 0);
 }
 
+/* These faults can begin and end between two samples. */
+static uint64_t count_faults(const struct world *w)
+{
+    return w->n_crashes + w->n_transfers + w->n_refused_images;
+}
+
 void outage_observe(struct world *w)
 {
     struct service *s = &w->service;
@@ -62,8 +68,7 @@ void outage_observe(struct world *w)
     const struct node *leader = check_leader_ready(w);
     unsigned nodes = leader != NULL ? serving_nodes(w, leader) : 0;
     uint64_t term = leader != NULL ? replica_view(leader->replica).term : 0;
-    /* These faults can begin and end between two samples. */
-    uint64_t n_faults = w->n_crashes + w->n_transfers + w->n_refused_images;
+    uint64_t n_faults = count_faults(w);
     if (nodes == 0 || nodes != s->nodes || term != s->term || n_faults != s->n_faults)
         s->since_ns = w->now_ns;
     if (w->loss_permille != 0)
@@ -103,9 +108,10 @@ uint64_t outage_delay_ms(const struct world *w, unsigned client)
     return (ns + ns / 256) / MS + 1; /* The client's clock can be fast. */
 }
 
-bool outage_is_fault(uint64_t delay_ms)
+bool outage_is_fault(const struct world *w, unsigned client, uint64_t delay_ms)
 {
-    return delay_ms * MS > REQUEST_NS + 2 * SAMPLE_NS;
+    return delay_ms * MS > REQUEST_NS + 2 * SAMPLE_NS || count_faults(w) != w->service.n_faults ||
+           w->now_ns < w->clients[client].contact.since_ns + RECOVERY_NS;
 }
 
 void outage_check_session_loss(struct world *w, unsigned client, uint64_t ttl_ms)
