@@ -32,9 +32,10 @@
 #include <sys/file.h>
 #include <sys/param.h>
 
-#define REFUSALS_MAX 32u   /* In a row, without a second of waiting in between. */
-#define QUERY_MS_MIN 2000u /* A shorter wait still leaves a query time for an election. */
-#define WALK_MS_MAX  1000u
+#define REFUSALS_MAX    32u   /* In a row, without a second of waiting in between. */
+#define QUERY_MS_MIN    2000u /* A shorter wait still leaves a query time for an election. */
+#define WALK_MS_MAX     1000u
+#define CONNECT_POLL_MS 20u
 
 enum opening_state { QUERYING, LOCKING, REFUSED, INTERRUPTED, FAILED, RESTORED };
 
@@ -51,7 +52,8 @@ struct opening {
     struct handle *handle; /* NULL until access is allowed. */
     struct query *query;   /* While QUERYING. */
     unsigned n_refusals;
-    uint64_t locked_ms; /* Loop time of the latest lock request. */
+    uint64_t locked_ms;          /* Loop time of the latest lock request. */
+    uint64_t connect_by_boot_ns; /* Until then, a new daemon may still be connecting; or 0. */
     struct boot_timer timer;
     LIST_ENTRY(opening) link;
     UT_hash_handle hh; /* While INTERRUPTED or RESTORED. */
@@ -195,7 +197,10 @@ static void on_deadline(struct opening *o)
     if (user_rate_cancel(o->fs->rate, o->req))
         return;
     if (!client_in_touch(o->fs->client)) {
-        (void)flock_end_wait(o->handle, ETIMEDOUT);
+        if (after_ms(0) < o->connect_by_boot_ns)
+            enter(o, LOCKING, after_ms(CONNECT_POLL_MS));
+        else
+            (void)flock_end_wait(o->handle, ETIMEDOUT);
     } else if (flock_end_wait(o->handle, ETIME)) {
         o->wait.is_final = true;
         lock(o, &fs_ops); /* rate= has already counted this call. */
@@ -425,6 +430,7 @@ int wait_restore(struct fs *fs)
         o->handle = h;
         o->wait = h->wait;
         o->opened_ino = h->opened_ino;
+        o->connect_by_boot_ns = after_ms(MIN(QUERY_MS_MIN, fs->options->timeout_ms));
         enter(o, RESTORED, 0);
     }
     return 0;
