@@ -124,19 +124,26 @@ static const struct lease *former_lease(const struct write_call *w)
     return h->lease != NULL ? h->lease : lease_change_find_former(&w->request, &target);
 }
 
+/* Return true if the caller's ended lease, which may be NULL, has no file in its place. */
+static bool is_at_free_name(const struct handle *h, const struct lease *former)
+{
+    return former != NULL && !former->left && h->inode->file_id == 0;
+}
+
 /* Store the data of a write that has no command in a small file. */
 static void write_contents(struct write_call *w, struct fuse_request *r, const struct lease *former)
 {
     struct handle *h = w->handle;
     struct bytes data = bytes_of(w->data.data, w->size);
-    /* The first bytes of a renewal must not leave a file at the name of an expired lease. */
-    bool begins_command = former != NULL && !former->left && h->inode->file_id == 0 &&
-                          w->plan.n_steps == 0 && w->plan.next.state == LINE_WAITING;
-    if (begins_command)
+    /* Neither a late note nor the first bytes of a renewal may leave a file, which would block O_EXCL. */
+    bool is_late = is_at_free_name(h, former) &&
+                   ((former->lost && former->use == LEASE_PINNED) ||
+                    (w->plan.n_steps == 0 && w->plan.next.state == LINE_WAITING));
+    if (is_late)
         referent_apply(h, ON_USE);
     h->report_start = 0;
     handle_changed(h);
-    if (begins_command || handle_lost(h)) {
+    if (is_late || handle_lost(h)) {
         finish(w, r, file_change_lost_errno(h->fs));
         return;
     }
