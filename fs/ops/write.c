@@ -273,7 +273,11 @@ void ops_write(fuse_req_t req,
         return;
     }
     struct write_call *w = call_new(req, h);
-    struct write_context context = {.follows_seek = (uint64_t)off != h->line.end && !is_append,
+    const struct lease *former = former_lease(w);
+    struct write_context context = {.is_for_lease = lease_of(h) != NULL ||
+                                                    inode_is_lease(h->inode) ||
+                                                    is_at_free_name(h, former),
+                                    .follows_seek = (uint64_t)off != h->line.end && !is_append,
                                     .needs_token = h->line.text.size > 0 && is_others_lease(w)};
     w->size = size;
     w->offset = (uint64_t)off;
@@ -282,7 +286,6 @@ void ops_write(fuse_req_t req,
     w->plan.next.end = w->offset + size;
     if (w->plan.next.state == LINE_WAITING) /* Caches the caller for write_on_flush(). */
         fuse_request_lineage(&w->request, &(struct lineage){0});
-    const struct lease *former = former_lease(w);
     w->is_append = is_append;
     buf_add(&w->data, data, size);
     w->may_be_contents = lease_of(h) != NULL && !inode_is_lease(h->inode) &&

@@ -4,6 +4,7 @@
 #include "raftstore/base/protocol.h"
 
 #include <errno.h>
+#include <strings.h>
 
 static bool is_blank(char c)
 {
@@ -83,4 +84,19 @@ int command_parse(struct bytes text, struct written_command *ret_command)
     }
     *ret_command = c;
     return 0;
+}
+
+bool command_normalize_renew(char *line, size_t size)
+{
+    const char *verb = verbs[COMMAND_RENEW];
+    size_t end = size;
+    while (end > 0 && line[end - 1] == '\0')
+        end--;
+    struct bytes rest = bytes_of(line, end), first = next_word(&rest);
+    if (first.size != strlen(verb) || strncasecmp(first.data, verb, first.size) != 0 ||
+        parse_arguments(rest, &(struct written_command){.verb = COMMAND_RENEW}) < 0)
+        return false;
+    memcpy(line + end - rest.size - first.size, verb, first.size);
+    memset(line + end, '\n', size - end);
+    return true;
 }

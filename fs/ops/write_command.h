@@ -47,4 +47,8 @@ enum command_verb command_verb_of(struct bytes line);
 /* Return true if `line` has only blanks and the beginning of a verb, either of which may be missing. */
 bool command_may_follow(struct bytes line);
 
+/* If `line`, which has no newline, is a valid `renew` apart from capitals in its verb and trailing NUL
+ * bytes, correct the verb and turn those bytes into newlines.  Return: true if it is. */
+bool command_normalize_renew(char *line, size_t size);
+
 #endif

@@ -290,21 +290,41 @@ static void end_wait(struct write_plan *p, const struct open_line *line)
     }
 }
 
+/* Return a copy of `data`, stored in `out`, in which each renewal has its usual spelling. */
+static struct bytes normalize(const struct open_line *line, struct bytes data, struct buf *out)
+{
+    struct bytes open = text_of(&line->text);
+    bool is_in_note = !is_undecided(open) && verb_of(open) == COMMAND_NOTE &&
+                      (isblank(byte_at(open, open.size - 1)) || isblank(byte_at(data, 0)));
+    bool follows_renew = false;
+    buf_add(out, data.data, data.size);
+    for (size_t at = data.size - without_bom(data).size, size; at < data.size; at += size + 1) {
+        char *text = (char *)out->data + at;
+        size = first_line(skip(data, at)).size;
+        if (follows_renew && size == 1 && text[0] == '\0') /* As from sizeof "renew\n". */
+            text[0] = '\n';
+        follows_renew = !(at == 0 && is_in_note) && command_normalize_renew(text, size);
+    }
+    return text_of(out);
+}
+
 void write_plan_of_write(const struct open_line *line,
                          struct bytes data,
                          struct write_context context,
                          struct write_plan *ret)
 {
-    struct buf joined = BUF_INIT;
+    struct buf joined = BUF_INIT, normal = BUF_INIT;
     /* The beginning of an oversized write still shows whether it is the contents of a file. */
     bool is_oversized = data.size > WRITE_BYTES_MAX;
     if (is_oversized)
         data.size = WRITE_BYTES_MAX;
-    struct bytes text = data, done = bytes_str("");
     begin(ret, line);
     if (line->state == LINE_FLUSHED && !context.follows_seek && data.size <= 2 &&
         consists_of(data, "\r\n"))
         return;
+    if (context.is_for_lease)
+        data = normalize(line, data, &normal);
+    struct bytes text = data, done = bytes_str("");
     buf_add(&joined, line->text.data, line->text.size);
     buf_add(&joined, data.data, data.size);
     if (continues(line, data, text_of(&joined), context.follows_seek)) {
@@ -322,6 +342,7 @@ void write_plan_of_write(const struct open_line *line,
                         !is_undecided(last_part(text_of(&ret->next.text), is_newline));
     ret->starts_with_command |= is_command(first_line(text), starts_with(text, bytes_str(BOM)));
     buf_deinit(&joined);
+    buf_deinit(&normal);
 }
 
 void write_plan_of_flush(const struct open_line *line, struct write_plan *ret)

@@ -25,7 +25,9 @@
 
 struct write_context {
     bool follows_seek; /* The write does not continue a note. */
-    bool needs_token;  /* A command of this caller is incomplete without a token. */
+    bool
+        is_for_lease; /* The data cannot be contents, so `renew` may have capitals or end in NUL. */
+    bool needs_token; /* A command of this caller is incomplete without a token. */
 };
 
 /* The meaning of one call.  Free it with write_plan_deinit(). */

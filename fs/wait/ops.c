@@ -159,7 +159,7 @@ static bool only_renews(const struct write_plan *plan)
 static void write_renew(fuse_req_t req, struct handle *h, struct bytes data, uint64_t off)
 {
     struct write_plan plan;
-    write_plan_of_write(&h->line, data, (struct write_context){0}, &plan);
+    write_plan_of_write(&h->line, data, (struct write_context){.is_for_lease = true}, &plan);
     open_line_deinit(&h->line);
     h->line = (struct open_line){0};
     handle_changed(h);
