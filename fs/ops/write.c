@@ -278,6 +278,7 @@ void ops_write(fuse_req_t req,
                                                     inode_is_lease(h->inode) ||
                                                     is_at_free_name(h, former),
                                     .follows_seek = (uint64_t)off != h->line.end && !is_append,
+                                    .is_acquirer = handle_lease(h) != NULL,
                                     .needs_token = h->line.text.size > 0 && is_others_lease(w)};
     w->size = size;
     w->offset = (uint64_t)off;

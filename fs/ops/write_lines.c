@@ -192,15 +192,19 @@ static void add_open_command(struct write_plan *p,
                              bool is_divided,
                              struct write_context context)
 {
-    bool waits =
-        isblank(byte_at(line, line.size - 1)) || (is_divided && is_incomplete(line, context));
+    bool ends_in_blank = isblank(byte_at(line, line.size - 1));
+    bool waits = ends_in_blank ? !context.is_acquirer || verb_of(line) != COMMAND_RENEW
+                               : is_divided && is_incomplete(line, context);
     if (line.size > OPEN_MAX)
         p->error = EINVAL;
     if (verb_of(done) == COMMAND_RELEASE)
         waits = false; /* The lease is gone, so a token can change nothing. */
     else if (!waits)
         add_command(p, line, done);
-    leave_open(p, line, waits ? LINE_WAITING : is_divided ? LINE_JOINED : LINE_DONE);
+    leave_open(p, line,
+               waits                         ? LINE_WAITING
+               : is_divided || ends_in_blank ? LINE_JOINED
+                                             : LINE_DONE);
 }
 
 /* Handle the end of a write that is not a command.

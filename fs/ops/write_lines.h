@@ -6,7 +6,7 @@
  * | open line                             | takes effect                                         |
  * |---------------------------------------|------------------------------------------------------|
  * | a command                             | immediately                                          |
- * | a command that ends in a blank        | once its argument is complete                        |
+ * | a command that ends in a blank        | once it is complete; the acquirer's `renew` at once  |
  * | the beginning of a verb               | once it is known to be a command or a note           |
  * | a note                                | each write as a note, and the whole line at its end  |
  *
@@ -27,6 +27,7 @@ struct write_context {
     bool follows_seek; /* The write does not continue a note. */
     bool
         is_for_lease; /* The data cannot be contents, so `renew` may have capitals or end in NUL. */
+    bool is_acquirer; /* The descriptor has acquired the lease, so `renew` awaits no token. */
     bool needs_token; /* A command of this caller is incomplete without a token. */
 };
 

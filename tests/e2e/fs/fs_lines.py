@@ -25,7 +25,7 @@ WRITES = [
     ([b"RELEASE\n"], 600, "RELEASE"),
     ([b"Keep\n"], 600, "Keep"),
     ([b"ren", b"ew 900s\n"], 900, "old"),
-    ([b"renew 900s "], 600, "old"),
+    ([b"renew 900s "], 900, "old"),
     ([b"renew 900s", b"renew", b"renew", b"\n"], 900, "old"),
     ([b"renew 900s ", b"renew "], 900, "old"),
     ([b"renew 900s", b"4711"], 900, "4711"),
@@ -83,7 +83,8 @@ def test_invalid_write_has_no_effect(m):
 
 
 def test_fsync_and_close_end_a_line(m):
-    fd = acquire(path := m.path("ended"))
+    os.close(acquire(path := m.path("ended")))
+    fd = os.open(path, os.O_WRONLY)
     os.write(fd, b"renew 900s ")
     subprocess.run(["true"], check=True)
     assert state(path) == (600, ""), "the close of a child has ended the line"
