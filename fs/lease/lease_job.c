@@ -103,14 +103,27 @@ void lease_job_renewed(struct lease *h, uint32_t uid, uint32_t tid)
                 .pid != 0 ||
         process_identify(h->table->processes, tid, &caller) < 0 || caller.n == 0)
         return;
+    lease_job_move(h, uid, &caller);
+}
+
+void lease_job_move(struct lease *h, uint32_t uid, const struct lineage *caller)
+{
+    struct job_origin before = h->origin;
     lease_job_end(h);
     free(h->job.renewers);
-    h->job.renewers = xmemdup(caller.ids, caller.n_successors * sizeof caller.ids[0]);
-    h->job.n_renewers = caller.n_successors;
+    h->job.renewers = xmemdup(caller->ids, caller->n_successors * sizeof caller->ids[0]);
+    h->job.n_renewers = caller->n_successors;
     h->job.renewer_uid = uid;
     h->origin = job_origin_now(0);
-    h->origin.session = job.origin.session; /* It decides who may lock the lease. */
+    h->origin.session = before.session; /* It decides who may lock the lease. */
     lease_job_begin(h);
+}
+
+bool lease_job_is_kept_by(const struct lease *h, uint32_t uid, const struct lineage *caller)
+{
+    return h->holder != NULL && h->job.n_renewers > 0 && uid == h->job.renewer_uid &&
+           process_equal(h->holder->id, h->job.renewers[0]) &&
+           lineage_contains(caller, h->holder->id);
 }
 
 void lease_job_end(struct lease *h)

@@ -35,6 +35,12 @@ void lease_job_begin(struct lease *h);
 /* Call when the thread `tid` has renewed the lease, and still waits for the reply. */
 void lease_job_renewed(struct lease *h, uint32_t uid, uint32_t tid);
 
+/* Make the caller's job the one that a loss stops. */
+void lease_job_move(struct lease *h, uint32_t uid, const struct lineage *caller);
+
+/* Return true if the caller or an ancestor has taken the lease over with `keep TOKEN`. */
+bool lease_job_is_kept_by(const struct lease *h, uint32_t uid, const struct lineage *caller);
+
 /* Take note of the helpers that have exited. */
 void lease_job_update(struct lease *h);
 

@@ -298,6 +298,8 @@ bool leases_authorised(struct lease_table *t,
                        uid_t uid,
                        const struct lineage *caller)
 {
+    if (lease_job_is_kept_by(h, uid, caller))
+        return true;
     if (uid != h->uid)
         return false;
     return h->n_successors == 0

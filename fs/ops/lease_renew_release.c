@@ -113,6 +113,16 @@ static enum errno_context context_of(const struct lease_change *a)
     }
 }
 
+/* Return the process to which a `keep` ties a lease of this mount; PID 0 if it has no owner. */
+static struct process_id keeper_of(const struct lease_change *a, const struct lease *h)
+{
+    if (a->others)
+        return a->lineage.ids[0];
+    return lease_job_is_kept_by(h, a->request.caller.uid, &a->lineage)
+               ? h->holder->id
+               : leases_successor(&a->request.fs->leases, h);
+}
+
 /* Start renewing the lease automatically, for the `keep` command. Renewal lasts as long as the
  * process that controlled the lease at the time of the request or, if there was none, as long as
  * the caller. */
@@ -124,7 +134,9 @@ static int lease_change_keep(struct lease_change *a)
     if (process.pid == 0 && a->lineage.n > 0)
         process = a->lineage.ids[0];
     int r = process.pid != 0 ? auto_renew_for_process(a->lease, process) : -ESRCH;
-    if (r != -ESRCH || !known)
+    if (r == 0 && a->others)
+        lease_job_move(a->lease, a->request.caller.uid, &a->lineage);
+    if (r != -ESRCH || !known || a->others)
         return r == -ESRCH ? EPERM : -r;
     cluster_release(fs, a->path, a->token); /* The process has already exited. */
     return ESTALE;
@@ -307,7 +319,7 @@ static void lease_change_send(struct lease_change *a)
     if (a->command.pins && !cluster_lacks_pins(fs))
         command.flags |= LOCK_F_PIN;
     if (h != NULL && a->command.verb == COMMAND_KEEP)
-        a->holder = leases_successor(&fs->leases, h);
+        a->holder = keeper_of(a, h);
     if (h != NULL && a->command.verb != COMMAND_RELEASE && a->command.ttl_ms != 0)
         a->shortens = leases_shorten(h, a->command.ttl_ms);
     else if (h != NULL && command.op == LOCK_OP_RENEW && h->deadline != NULL &&
@@ -376,7 +388,8 @@ static bool may_act_on_shown(struct lease_change *a, const Hf__Hold *shown)
                                          : here && shown->uid == a->request.caller.uid &&
                                                lineage_contains(&a->lineage, process);
     struct lineage owner;
-    if (allowed && here && process_lineage(fs->processes, process, &owner))
+    if (allowed && here && lineage_contains(&a->lineage, process) &&
+        process_lineage(fs->processes, process, &owner))
         /* Tie automatic renewal to the process that acquired the lease, not to a short-lived caller
          * such as `echo keep`. */
         a->lineage = owner;
@@ -424,7 +437,7 @@ static void lease_change_by_token(struct lease_change *a)
     bool releases = a->command.verb == COMMAND_RELEASE && h != NULL;
     if (keeps || releases)
         fuse_request_lineage(&a->request, &a->lineage);
-    a->others = releases &&
+    a->others = (releases || (keeps && h != NULL && a->lineage.n > 0)) &&
                 !leases_authorised(&a->request.fs->leases, h, a->request.caller.uid, &a->lineage);
     if (keeps && h == NULL)
         cluster_show(&a->request, a->target, SHOW_BRIEF, on_shown);
