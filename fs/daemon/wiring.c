@@ -52,6 +52,12 @@ static void on_holder_gone(void *arg, struct lease *h)
         LOG_WARN_LIMITED("lock released because its creator exited right after creating it; to "
                          "keep lock files until they are removed, mount with -o files,persist",
                          "path=%s", log_quote(bytes_str(h->at->path)));
+    if (!h->holder_killed && h->kept_boot_ns != 0 &&
+        clock_boot_ns(clock_system()) - h->kept_boot_ns < EXIT_AT_ONCE_NS)
+        LOG_WARN_LIMITED(
+            "lease released because its process exited right after `keep`; if that was "
+            "a subshell, write keep after the subshell has exited",
+            "path=%s", log_quote(bytes_str(h->at->path)));
     cluster_release(fs, h->at->path, h->token);
 }
 

@@ -160,6 +160,7 @@ int auto_renew_for_process(struct lease *h, struct process_id process)
     succession_free(h->succession);
     h->succession = NULL;
     h->is_unheld = false;
+    h->kept_boot_ns = clock_boot_ns(clock_system());
     lease_changed(h);
     if (!is_kept)
         client_lease_keep(h->deadline, true);

@@ -88,6 +88,7 @@ struct lease {
     uint64_t file_id;   /* ID of the file that the lease is on, or that it will become. */
     enum lease_draft_state draft_state;
     struct buf draft;
+    uint64_t kept_boot_ns; /* Time of the latest `keep` command, or 0.  Not saved. */
     uint64_t made_boot_ns; /* Acquisition time.  Not saved: 0 after a daemon restart. */
     /* Directory ID of a lease that a `keep` command has taken over, and that may have no inode;
      * otherwise 0.  The inode of any other lease lasts as long as the lease. */

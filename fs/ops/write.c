@@ -80,12 +80,34 @@ static struct lease *lease_of(const struct handle *h)
     return handle_lease(h) != NULL ? h->lease : target_lease(h->fs, &target);
 }
 
+/* An errno cannot give the correct form.  The text itself is not logged, because a note may be private. */
+static void log_refusal(const struct handle *h, const struct fuse_request *r, int error)
+{
+#define LOG_REFUSAL(why)                                                                           \
+    LOG_WARN_LIMITED("write refused: " why, "path=%s pid=%d",                                      \
+                     log_quote(bytes_str(h->inode->path)), r->caller.pid)
+    if (error == EINVAL)
+        LOG_REFUSAL(
+            "invalid command; write `renew`, `renew 90s` (10ms to 30d), `keep` or `release` in "
+            "UTF-8, optionally with the token, and start a note with another word");
+    else if (error == EPERM || error == EACCES)
+        LOG_REFUSAL("the caller does not own the lease, or the token is wrong; a bare number is a "
+                    "token, so give a duration its unit, as in `renew 90s`");
+    else if (error == EFBIG)
+        LOG_REFUSAL(
+            "the text is too long; keep a note within 256 bytes, and a write within 1024 lines");
+    else if (error == ESTALE || error == ENOENT)
+        LOG_REFUSAL("the lock is no longer held; stop the work, and acquire the lock again");
+#undef LOG_REFUSAL
+}
+
 /* Reply to `r`, which has the call's FUSE request, and free the call. */
 static void finish(struct write_call *w, struct fuse_request *r, int error)
 {
     struct handle *h = w->handle;
     if (!fuse_request_waiting(r))
         error = EINTR;
+    log_refusal(h, r, error);
     /* The caller may repeat a write after these errors.  A shell ignores those of close(2). */
     bool keeps_line = error == EINTR || error == ETIMEDOUT || error == EBUSY || w->size == 0;
     if (error == 0)
