@@ -148,6 +148,7 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
         handle_changed(h);
     }
     r->want = *want;
+    r->request.waits_for_lock = want->sleep && want->mode != RANGE_NONE;
     if (want->mode != RANGE_NONE) {
         referent_apply(h, ON_USE);
         r->process = fuse_request_process(&r->request); /* An unlock does not need the process. */

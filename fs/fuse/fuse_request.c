@@ -2,6 +2,7 @@
 
 #include "fs/fuse/reply.h"
 #include "fs/fuse/request_id.h"
+#include "fs/sys/pending_signal.h"
 #include "raftstore/base/buf.h"
 
 #include <assert.h>
@@ -26,9 +27,24 @@ static void stop_grace(struct fuse_request *r)
     r->grace = NULL;
 }
 
+/* Programs do not expect EINTR from a call that never blocks on a local disk. */
+static bool ignores_interrupt(const struct fuse_request *r)
+{
+    uint64_t arrival_mono_ns = r->until_mono_ns - r->fs->options->timeout_ms * NS_PER_MS;
+    return !r->waits_for_lock &&
+           clock_mono_ns(clock_system()) - arrival_mono_ns <
+               FUSE_REQUEST_UNINTERRUPTED_MS * NS_PER_MS &&
+           pending_signal_is_harmless((uint32_t)r->caller.pid);
+}
+
 static void on_grace_over(uv_timer_t *timer)
 {
     struct fuse_request *r = timer->data;
+    if (ignores_interrupt(
+            r)) { /* The kernel does not report a second signal, which may be fatal. */
+        (void)uv_timer_start(timer, on_grace_over, FUSE_REQUEST_INTERRUPT_GRACE_MS, 0);
+        return;
+    }
     if (r->is_committed) {
         if (r->try_cancel != NULL)
             r->try_cancel(r);

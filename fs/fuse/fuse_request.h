@@ -1,7 +1,8 @@
 /* Tracks a FUSE request that waits for the cluster, and handles its timeout and interruption.
  *
  * After an interrupt (any signal, including SIGKILL), the response in flight gets a short grace
- * period, so that a handled signal such as a shell's SIGCHLD does not fail open() with EINTR.  When
+ * period.  For a handled signal, such as a shell's SIGCHLD, and a request that waits for no lock, it
+ * lasts until the request is FUSE_REQUEST_UNINTERRUPTED_MS old.  When
  * that period ends, the request fails with EINTR and `on_interrupt` cancels what it can.  The
  * cluster's callback still runs, finds fuse_request_waiting() false, and must release any grant.
  *
@@ -22,6 +23,7 @@ struct fuse_request {
     uv_timer_t *grace;      /* Runs after an interrupt; otherwise NULL. */
     void (*on_interrupt)(struct fuse_request *r); /* Cancels the operation; may be NULL. */
     bool is_committed;
+    bool waits_for_lock;
     bool is_flush;  /* The request is a FLUSH, whose caller must not be looked up in /proc. */
     bool is_fenced; /* The change is to a file that its caller has locked. */
     /* Called instead of `on_interrupt` while the request is committed; may be NULL. */
@@ -30,6 +32,7 @@ struct fuse_request {
 };
 
 #define FUSE_REQUEST_INTERRUPT_GRACE_MS 20u
+#define FUSE_REQUEST_UNINTERRUPTED_MS   2000u
 
 /* Return the daemon's state for a libfuse request. */
 struct fs *fuse_request_fs(fuse_req_t request);

@@ -4,6 +4,7 @@
 #include "fs/fuse/request_id.h"
 #include "fs/fuse/request_progress.h"
 #include "fs/ops/flock_fcntl.h"
+#include "fs/sys/pending_signal.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
 
@@ -146,6 +147,8 @@ static void queue_handle_interrupts(struct user_queue *q)
     struct lock_call *c, *next;
     uint64_t now = now_ns();
     LIST_FOREACH_SAFE(c, &q->interrupted, in_interrupted, next) {
+        if (!c->blocking && pending_signal_is_harmless((uint32_t)c->thread))
+            continue; /* Its delay is at most USER_RATE_DELAY_MS. */
         if (c->req != NULL) {
             call_fail(c, c->blocking ? EINTR : EWOULDBLOCK);
             c->place_mono_ns = c->blocking ? now + FLOCK_RESTART_WAIT_MS * NS_PER_MS : now;

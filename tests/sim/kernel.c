@@ -6,6 +6,7 @@
 #include "fs/sys/exit_set.h"
 #include "fs/sys/kernel_lookup.h"
 #include "fs/sys/open_files.h"
+#include "fs/sys/pending_signal.h"
 #include "fs/sys/user_names.h"
 #include "fs/watch/inotify_thread.h"
 #include "raftstore/base/buf.h"
@@ -188,6 +189,13 @@ uint32_t open_files_umask(uint32_t tid)
 /* The simulated kernel never repeats a LOOKUP. */
 bool kernel_repeats_lookups(void)
 {
+    return false;
+}
+
+/* An early EINTR is the harder case for the mount. */
+bool pending_signal_is_harmless(uint32_t tid)
+{
+    (void)tid;
     return false;
 }
 
