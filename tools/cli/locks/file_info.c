@@ -79,3 +79,12 @@ void file_table_add(struct table *t, const Hf__Node *node)
     table_addf(t, "%u", f->gid);
     table_add(t, bytes_str(text_of_wall(f->mtime_ns / NS_PER_MS, written)));
 }
+
+void explain_blocking_file(const char *path)
+{
+    (void)fflush(stdout);
+    (void)cli_fail(0,
+                   "%s is a small file, so O_EXCL fails on every host; if the name is meant for a "
+                   "lease, remove the file with rm on a mount",
+                   path);
+}

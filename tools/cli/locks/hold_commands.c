@@ -430,6 +430,21 @@ static int break_session(struct cli *cli, uint64_t id)
     return cli->json ? print_json(json_pack("{s:b}", "broken", 1)) : EXIT_DONE;
 }
 
+static void on_unbroken_shown(void *path, const struct client_reply *reply)
+{
+    if (reply->query != NULL && reply->query->n_nodes > 0 && node_is_file(reply->query->nodes[0]))
+        explain_blocking_file(path);
+}
+
+/* A name that seems stuck may have a file instead of a holder. */
+static void explain_unbroken(struct cli *cli, char *path)
+{
+    Hf__Query query = HF__QUERY__INIT;
+    query.what = HF__QUERY__WHAT__SHOW;
+    query.path = pack_binary(bytes_str(path));
+    (void)cli_query(cli, &query, on_unbroken_shown, path); /* The refusal is already reported. */
+}
+
 int cli_break(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     const struct cli_lock_options *opt = &options->lock;
@@ -454,7 +469,10 @@ int cli_break(struct cli *cli, const struct cli_options *options, int n, char **
     cli_set_names(&command, "");
     command.token = opt->token;
     RETURN_IF_FAILED(targets_connect(cli, opt, "break", n, words, &t));
-    RETURN_IF_FAILED(send_for_each(cli, opt, "break", &command, &t, &r));
+    int code = send_for_each(cli, opt, "break", &command, &t, &r);
+    if (code == EXIT_REFUSED && !cli->json)
+        explain_unbroken(cli, t.paths[0]);
+    RETURN_IF_FAILED(code);
     if (cli->json)
         return print_done("broken", &t, &r.grant, false);
     return EXIT_DONE;

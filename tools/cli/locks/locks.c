@@ -174,6 +174,8 @@ static void on_show(void *arg, const struct client_reply *reply)
         print_holders(node);
         if (node->file != NULL)
             print_file(node->file);
+        if (node_is_file(node))
+            explain_blocking_file(l->path);
     }
     free(more);
     if (l->code == EXIT_DONE && node_is_file(node))

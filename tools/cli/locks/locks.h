@@ -38,6 +38,8 @@ bool node_is_file(const Hf__Node *node);
 json_t *file_json(const Hf__File *file, bool with_text);
 /* Print a small file's metadata, and its contents if the cluster's response includes them. */
 void print_file(const Hf__File *file);
+/* Say on standard error that the unlocked small file `path` blocks leases, and give the remedy. */
+void explain_blocking_file(const char *path);
 /* Initialize the table of small files that `ls` prints; file_table_add() adds a row to it. */
 void file_table_init(struct table *t);
 void file_table_add(struct table *t, const Hf__Node *node);

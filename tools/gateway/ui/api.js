@@ -50,7 +50,8 @@ async function problemOf(answer) {
     document.blocked_by,
     document.cluster,
   );
-  return Object.assign(problem, { queue: document.queue, waiters: document.waiters }); // Of a lock without a holder.
+  const { queue, waiters, file } = document; // Of a lock without a holder.
+  return Object.assign(problem, { queue, waiters, file });
 }
 
 async function request(path, options = {}) {

@@ -7,6 +7,10 @@ import {
 } from "./names.js";
 import { fullTime, instant, shownNow, span } from "./times.js";
 
+const FREE_TEXT = "The next client to request this lock acquires it. This view updates automatically.";
+const FILE_TEXT =
+  "A small file has this name, so O_EXCL fails on every host. If the name is meant for a lease, remove the file with " +
+  "rm on a mount. Other kinds of lock still work.";
 const AGAIN_MS = 300; // Delay before refetching the lock, so that a burst of events causes one request.
 // Poll interval while another lock blocks the displayed lock.  Releasing the blocking lock produces no event for the
 // displayed one.
@@ -124,7 +128,7 @@ export class LockView {
     }
     this.#told = told;
     const isBlocked = told.blocker || told.queue?.some((waiter) => waiter.blocker?.lock_id !== name);
-    if (isBlocked) this.#timer = setTimeout(() => this.#ask(), BLOCKED_MS);
+    if (isBlocked || (told.type === "free" && told.file)) this.#timer = setTimeout(() => this.#ask(), BLOCKED_MS);
     this.draw();
   }
 
@@ -177,8 +181,7 @@ export class LockView {
                 other("a", this.#told.blocker, { href: addressOf(this.#told.blocker) }),
                 ", which is held.",
               )
-            : queue.length === 0 &&
-              make("p", { text: "The next client to request this lock acquires it. This view updates automatically." }),
+            : queue.length === 0 && make("p", { text: this.#told.file ? FILE_TEXT : FREE_TEXT }),
         ),
       );
     else
