@@ -6,7 +6,9 @@ import os
 import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
+import languages
 import programs
 from cluster import Failed, Skip, check, equal, run_case, wait_for
 
@@ -14,21 +16,7 @@ EXAMPLES = os.path.join(programs.ROOT, "docs", "examples")
 LIMIT_S = 120
 LONG_TTL_S, SHORT_TTL_S = 900, 10
 NOTE = "web102:8080 (nightly)"
-# The source file, the command that builds it, and the command that runs it.
-LANGUAGES = {
-    "lease.c": ("cc -Wall -Wextra -Werror -o lease lease.c", "./lease"),
-    "lease.sh": ("", "sh lease.sh"),
-    "lease.py": ("", "python3 lease.py"),
-    "lease.mjs": ("", "node lease.mjs"),
-    "lease.go": ("go build lease.go", "./lease"),
-    "lease.rs": ("rustc --edition 2021 -D warnings lease.rs", "./lease"),
-    "Lease.java": ("javac -Xlint -Werror Lease.java", "java Lease"),
-    "lease.php": ("", "php lease.php"),
-    "lease.rb": ("", "ruby -w lease.rb"),
-    "lease.pl": ("", "perl lease.pl"),
-    "Lease.cs": ("dotnet build Lease.cs --source . -p:TreatWarningsAsErrors=true -p:NuGetAudit=false -o out",
-                 "dotnet out/Lease.dll"),
-}
+LANGUAGES = [languages.file_name("lease", suffix) for suffix in languages.COMMANDS]
 
 
 class Example:
@@ -37,12 +25,10 @@ class Example:
         self.directory = os.path.join(t.directory, source.replace(".", "-"))
         os.mkdir(self.directory)
         shutil.copy(os.path.join(EXAMPLES, source), self.directory)
-        build, self.command = LANGUAGES[source]
-        done = subprocess.run(build, shell=True, cwd=self.directory, text=True, capture_output=True)
-        equal(done.returncode, 0, f"the status of '{build}' ({done.stdout}{done.stderr})")
+        self.command = languages.build(Path(self.directory, source))
 
     def start(self, mount, name, ttl_s):
-        return subprocess.Popen([*self.command.split(), mount.path(name), str(ttl_s), NOTE], cwd=self.directory,
+        return subprocess.Popen([*self.command, mount.path(name), str(ttl_s), NOTE], cwd=self.directory,
                                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
     def hold(self, mount, name, ttl_s):
@@ -111,20 +97,12 @@ def run_checks(example, a, b):
             yield f"{example.source}: {function.__name__}: {error}"
 
 
-def find_dotnet():
-    if not shutil.which("dotnet") and shutil.which("micromamba"):
-        os.environ["PATH"] += f":{programs.install('dotnet-sdk=10')}/lib/dotnet"
-    return shutil.which("dotnet")
-
-
 def main(t):
     t.need_root()
     t.need_fuse()
     programs.require("interop", "node", "go", "rustc", "javac", "php", "ruby", "perl")
-    equal(sorted(os.listdir(EXAMPLES)), sorted(LANGUAGES), "the examples")
-    os.environ.update(GOCACHE=t.directory + "/go-cache", DOTNET_CLI_HOME=t.directory, XDG_DATA_HOME=t.directory,
-                      DOTNET_CLI_TELEMETRY_OPTOUT="1", DOTNET_SYSTEM_GLOBALIZATION_INVARIANT="1")
-    examples = [Example(t, source) for source in LANGUAGES if source != "Lease.cs" or find_dotnet()]
+    languages.set_environment(t)
+    examples = [Example(t, source) for source in LANGUAGES if source != "Lease.cs" or languages.find_dotnet(t)]
     c = t.cluster(3).start()
     a, b = (c.mount(name, options=f"host={name},ttl=10m,session_ttl=10m,timeout=60s") for name in "ab")
     with ThreadPoolExecutor(len(examples)) as pool:

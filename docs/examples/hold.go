@@ -1,0 +1,20 @@
+// Hold a lock while the work runs. Mount with lost=TERM,grace=5s to stop the work if the lock is lost.
+package main
+
+import (
+	"fmt"
+	"os"
+)
+
+func withLock(name string, work func(token uint64) error) error {
+	lock, err := os.OpenFile("/locks/.wait=30s/"+name, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	var token uint64
+	if _, err := fmt.Fscan(lock, &token); err != nil {
+		return err
+	}
+	return work(token)
+}

@@ -1,0 +1,24 @@
+// Hold a lock while the work runs. Mount with lost=TERM,grace=5s to stop the work if the lock is lost.
+import { once } from "node:events";
+import { close, readFile } from "node:fs";
+import { promisify } from "node:util";
+import { Worker } from "node:worker_threads";
+
+// Four waiting fs.open calls would fill the thread pool, so each wait uses a worker thread.
+const opener = `const { parentPort: port } = require("node:worker_threads");
+  port.on("message", (path) => port.postMessage(require("node:fs").openSync(path, "r+")));`;
+const idle = [];
+
+export async function withLock(name, work) {
+  const worker = idle.pop() ?? new Worker(opener, { eval: true, trackUnmanagedFds: false });
+  worker.ref();
+  worker.postMessage(`/locks/.wait=30s/${name}`);
+  const [lock] = await once(worker, "message");
+  worker.unref();
+  idle.push(worker);
+  try {
+    return await work(BigInt(await promisify(readFile)(lock, "utf8")));
+  } finally {
+    await promisify(close)(lock);
+  }
+}

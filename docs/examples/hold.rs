@@ -1,0 +1,11 @@
+// Hold a lock while the work runs. Mount with lost=TERM,grace=5s to stop the work if the lock is lost.
+use std::fs::File;
+use std::io::{self, Read};
+
+pub fn with_lock<T>(name: &str, work: impl FnOnce(&str) -> io::Result<T>) -> io::Result<T> {
+    let path = format!("/locks/.wait=30s/{name}");
+    let mut lock = File::options().read(true).write(true).open(path)?;
+    let mut token = String::new();
+    lock.read_to_string(&mut token)?;
+    work(token.trim_end())
+}
