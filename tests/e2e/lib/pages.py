@@ -25,7 +25,7 @@ COMMENTS = {
     "not run": "the reason why no test can run it",
 }
 NOT_RUN = {"text", "json", "yaml", "ini", "c", "xml", "markdown", "mermaid", "promql", "sql"}
-SNIPPETS = {"python", "go", "java", "js"}  # Of docs/guides/locking-from-code.md; case_snippets.py runs them.
+SNIPPETS = {"python", "go", "java", "js"}  # Of docs/guides/locking-from-code.md; example_table.py runs them.
 
 # Pages whose commands are not run here: they take long, or other tests run them (containers: tests/deploy/image;
 # fencing: case_fencing.py).

@@ -1,0 +1,124 @@
+"""The file-locking examples of the README, the manual and docs/examples.  example_checks.py has the table's columns.
+
+Only an example's paths are changed: it reaches the mount and the wait directory through the symbolic links `locks` and
+`wait` in its working directory.  There are three kinds of examples:
+
+- A SERVICE is a function.  Its driver in tests/e2e/examples takes the arguments TASKS and ROUNDS, and calls it ROUNDS
+  times in each concurrent task.  The driver prints "error" for a failed call and "idle" at the end, and keeps running.
+- A SCRIPT runs ./work and exits.
+- An ITEMS program processes the lines of its standard input under a lease.
+
+The work of the first two prints "begin TOKEN", reads an order from the FIFO `control`, and prints "end TOKEN".  The
+order "f" makes it fail, "c" cancels it, and "x" is a fatal error.  Without an order, it succeeds.
+"""
+import re
+import textwrap
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import languages
+import programs
+import works_with
+from cluster import check, equal
+
+ROOT = Path(programs.ROOT)
+EXAMPLES, DRIVERS = ROOT / "docs/examples", ROOT / "tests/e2e/examples"
+GUIDE, ELECTION, EXISTING = (f"docs/guides/{name}.md" for name in
+                             ("locking-from-code", "leader-election", "existing-programs"))
+SERVICE, SCRIPT, ITEMS = "service", "script", "items"
+FAST_LANGUAGES = ("c", "sh", "py", "mjs", "pl")
+LOST_OPTIONS = "lost=TERM,grace=5s"
+
+
+@dataclass
+class Example:
+    name: str
+    kind: str
+    code: str
+    tier: str = "e2e"
+    shell: str = "sh"
+    lock: str = "job"
+    mount: str = "default"
+    waits: bool = True  # Otherwise it fails if the lock is busy.
+    expires: tuple = ()  # The events after which its lease lasts until the TTL expires.
+    notices_loss: bool = False  # Otherwise it needs LOST_OPTIONS.
+    orphans_work: bool = False  # A listed caveat: the work outlives the lock if only the shell is killed.
+    command: list = field(default_factory=list)
+    driver: list = field(default_factory=list)
+
+    @property
+    def uses_wait_directory(self):
+        return "/.wait=" in self.code
+
+    def build(self, directory):
+        directory.mkdir()
+        source = directory / self.name
+        source.write_text(redirect(self.code))
+        if source.stem.lower() == "hold":
+            driver = directory / languages.file_name("driver", source.suffix[1:])
+            appended = source.read_text() if source.suffix == ".cs" else ""
+            driver.write_text((DRIVERS / driver.name).read_text() + appended)
+            self.driver = languages.build(driver)
+        if self.kind == ITEMS:
+            self.command = [*languages.build(source), "locks/job", "900", "note"]
+        else:
+            self.command = [*self.driver, "1", "1"] if self.kind == SERVICE else [self.shell, str(source)]
+
+
+def redirect(code):
+    code = re.sub(r"/locks/\.wait=(30s|forever)/", "wait/", code).replace("/locks/.holdfast", "mount/.holdfast")
+    return re.sub(r"(?<!\w)/lock(s|files)/", "locks/", code)
+
+
+def blocks(page):
+    return re.findall(r"^```\w+\n(.*?)^```$", (ROOT / page).read_text(), re.M | re.S)
+
+
+def only(texts, part):
+    found = [text for text in texts if part in text]
+    equal(len(found), 1, f"the number of examples that contain {part!r}")
+    return found[0]
+
+
+def program_line(name):
+    cell = {row[0]: row[1] for row in works_with.rows()}[name]
+    return re.sub(r"(/usr/local/bin/)?\bwork\b", "./work", cell.split("`")[1])
+
+
+def examples():
+    every_event = ("failure", "SIGINT", "SIGTERM", "SIGKILL")
+    for suffix in languages.COMMANDS:
+        tier = "e2e" if suffix in FAST_LANGUAGES else "interop"
+        hold, lease = (EXAMPLES / languages.file_name(name, suffix) for name in ("hold", "lease"))
+        yield Example(hold.name, SCRIPT if suffix == "sh" else SERVICE, hold.read_text(), tier)
+        yield Example(lease.name, ITEMS, lease.read_text(), tier, waits=False, expires=every_event, notices_loss=True)
+
+    readme = [line.partition("#")[0] for line in blocks("README.md")[0].splitlines()]
+    acquire, *later = (line for line in readme if "/locks/job" in line)
+    lock_file = {"mount": "files", "waits": False}
+    yield Example("readme-flock", SCRIPT, only(readme, "flock "), lock="backup")
+    yield Example("readme-lease", SCRIPT, " && ".join([acquire, "./work", *later]), waits=False, expires=every_event,
+                  notices_loss=True)
+    yield Example("hold-bash", SCRIPT, only(blocks(GUIDE), "9<>"), shell="bash")
+    for shell in "sh", "bash":
+        yield Example(f"readme-wait-{shell}", SCRIPT, only(readme, ".wait="), shell=shell)
+        yield Example(f"election-{shell}", SCRIPT, only(blocks(ELECTION), ".wait="), shell=shell, lock="leader")
+        yield Example(f"steps-{shell}", SCRIPT, only(blocks(GUIDE), "trap "), shell=shell, waits=False,
+                      lock="deploy", expires=("SIGKILL",), notices_loss=True)
+        yield Example(f"trap-{shell}", SCRIPT, program_line("shell script") + "\n./work\n", shell=shell,
+                      lock="report.pid", **lock_file)
+    yield Example("cron", SCRIPT, program_line("cron").partition(" root ")[2], lock="report", waits=False)
+    yield Example("pid-file", SCRIPT, only(blocks(EXISTING), "#!/bin/sh").replace("sleep infinity", "./work"),
+                  lock="mydaemon.pid", **lock_file)
+    for name, row in ("lockfile-progs", "lockfile-progs"), ("procmail", "procmail's lockfile"):
+        yield Example(name, SCRIPT, program_line(row), "interop", lock="report.lock", orphans_work=True, **lock_file)
+
+
+def check_complete(table):
+    """Check that the table has each file of docs/examples and each code block of the guide."""
+    equal({path.name for path in EXAMPLES.iterdir()} - {row.name for row in table}, set(), "examples without a row")
+    for block in blocks(GUIDE):
+        check(any(block in row.code or textwrap.indent(block, "    ") in row.code for row in table),
+              f"this block of {GUIDE} is in no tested example; copy it from docs/examples:\n{block}")
+    for path in ROOT / GUIDE, ROOT / ELECTION, *EXAMPLES.glob("[hH]old.*"):
+        check(LOST_OPTIONS in path.read_text(), f"{path} does not name the options {LOST_OPTIONS}")
