@@ -198,7 +198,7 @@ COLUMNS = {
     lost_lock_stops_the_work: every,
     works_only_after_a_busy_lock_is_released: every,
     second_user_works_only_after_the_release: every,
-    fails_if_the_lock_stays_busy: lambda example: example.uses_wait_directory,
+    fails_if_the_lock_stays_busy: lambda example: "/.wait=30s/" in example.code,
     fails_without_a_quorum: every,
     fails_without_a_mount: every,
     failed_work_ends_the_lock: lambda example: example.kind != ITEMS,
