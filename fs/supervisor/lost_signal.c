@@ -170,6 +170,19 @@ void lost_signal_load(struct holders *h, const struct records *records)
     load(h, records);
 }
 
+void lost_signal_save(struct holders *h, struct records *records)
+{
+    lost_signal_clear(h);
+    h->unsaved.records = records;
+    load(h, records);
+    lost_signal_send_due(h); /* Applies the receipts, so that the successor repeats no signal. */
+    saved_write(&h->unsaved);
+    if (records_ok(records))
+        h->journal->n_saved = h->stopping.position;
+    h->unsaved.records = NULL;
+    saved_deinit(&h->unsaved);
+}
+
 static void log_locker(const Saved__LockOwner *m)
 {
     if (locker_holds(m))

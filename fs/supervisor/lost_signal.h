@@ -31,6 +31,10 @@ void lost_signal_log_final(const struct records *records);
 /* Replace the list of lock holders with those in the mount's saved state.  No daemon may be writing
  * to `records`. */
 void lost_signal_load(struct holders *h, const struct records *records);
+
+/* Add the journal's unsaved orders to `records`, for a successor that has a new journal.  No daemon may
+ * be writing to `records`. */
+void lost_signal_save(struct holders *h, struct records *records);
 void lost_signal_clear(struct holders *h);
 
 /* Leave the jobs to the daemon, unless this deadline passes without another heartbeat.

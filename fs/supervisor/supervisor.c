@@ -557,10 +557,21 @@ static bool is_end(const struct supervisor *k, bool reaped, int status)
            (k->ready && reaped && WIFEXITED(status));
 }
 
+/* The journal ends with this program, and the last daemon may have died before it saved its jobs. */
+static void save_jobs(struct supervisor *k)
+{
+    struct records *records = NULL;
+    if (k->holders.journal->n_orders > k->holders.journal->n_saved &&
+        open_records(k, &records) == 0)
+        lost_signal_save(&k->holders, records);
+    records_close(records);
+}
+
 /* Execute the installed program.  Returns only if the upgrade fails. */
 static void upgrade(struct supervisor *k)
 {
     k->upgrade = false;
+    save_jobs(k);
     /* Leave most of the remaining time for starting the next daemon. */
     if (!live_upgrade_check(k->config->call, k->records_fd, time_left_ms(k) / 3) ||
         !standby_start(&k->holders, k->config->dir))
@@ -592,6 +603,7 @@ static int start_in_time(struct supervisor *k, int *ret_status)
 /* Leave the mount to the process that systemd starts next.  Return: the exit status. */
 static int leave_for_restart(struct supervisor *k)
 {
+    save_jobs(k);
     if (set_limit(k) < 0 || !standby_start(&k->holders, k->config->dir)) {
         close_mount(k);
         return EXIT_FAILED;
@@ -610,6 +622,7 @@ static bool transfer_mount(struct supervisor *k)
 {
     struct pollfd p = {.fd = k->requester_fd, .events = POLLIN};
     socket_dir_unlock(&k->place);
+    save_jobs(k);
     int r = set_limit(k);
     if (r == 0)
         r = mount_takeover_give(k->requester_fd, k->fuse_fd, k->records_fd);

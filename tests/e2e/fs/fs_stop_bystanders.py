@@ -2,17 +2,15 @@
 import contextlib
 import os
 import signal
-import tempfile
 import time
 from pathlib import Path
 
-from cluster import unmount, wait_for
-from races import SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, check_all, paused, racing, syscall
-from stopping_jobs import Job, break_lock, is_working, started
+from cluster import wait_for
+from races import SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, check_all, paused, racing
+from stopping_jobs import Job, break_lock, is_working, seemingly_runnable, started
 
 # seconds: 30
 OPTIONS = None
-MS_BIND = 0x1000
 GRACE = "lost=TERM,grace=2s"
 # The kernel does not tell the mount where the children of a process with threads go when it exits.
 THREADED = ("flock('job'); step('import _thread; _thread.start_new_thread(time.sleep, (600,))', reaps=True); "
@@ -27,19 +25,10 @@ BYSTANDERS = ("report('bystander')\ntry: flock('job')\nfinally: time.sleep(600)"
 def starved(mount):
     """Keep the daemon from running while /proc shows it as runnable, as an exhausted CPU quota does."""
     pid = mount.daemon()
-    path = f"/proc/{pid}/task/{pid}/stat"
     os.statvfs(mount.dir)  # The daemon has saved its earlier turns when it replies.
-    with tempfile.NamedTemporaryFile("w") as stat:
-        name, _, fields = Path(path).read_text().rpartition(") ")
-        stat.write(f"{name}) R{fields[1:]}")
-        stat.flush()
-        syscall("mount", stat.name, path, None, MS_BIND, None)
-        try:
-            with paused(pid):
-                yield
-                assert is_working(pid), "the supervisor has killed the daemon"
-        finally:
-            unmount(path, lazily=True)
+    with seemingly_runnable(pid), paused(pid):
+        yield
+        assert is_working(pid), "the supervisor has killed the daemon"
 
 
 @contextlib.contextmanager

@@ -6,8 +6,9 @@ import signal
 import time
 
 from cluster import is_mounted, wait_for
+from mountlib import say
 from races import EXCL, WINDOW_S, attempt, check_all, outcome, racing
-from stopping_jobs import Job, break_lock, crash, expire, is_working, started, systemd, upgrade
+from stopping_jobs import Job, break_lock, crash, expire, is_working, seemingly_runnable, started, systemd, upgrade
 
 # seconds: 55
 OPTIONS = None
@@ -163,3 +164,23 @@ def test_killed_supervisor_causes_a_signal_only_with_lost():
             race.mounts[0].kill()
             wait_for("the daemon to exit", 60, lambda: not is_working(daemon))
             assert job.is_signaled("holder") == bool(options), options
+
+
+def test_upgrade_keeps_the_locks_of_a_job_that_no_daemon_has_saved():
+    code = JOBS["child's lock"].replace("flock('third'); ", "")  # The first process exits without the daemon.
+    with racing(LONG_GRACE, "") as race, Job(race, code) as job:
+        mount = race.mounts[0]
+        job.pid("holder")
+        job.pid("worker")
+        taker = job.queue_next_holder("second")
+        attempt(say, job.host.path("first"), f"renew 1s {job.token('first')}")
+        race.settle()
+        with seemingly_runnable(mount.daemon()):
+            os.kill(mount.daemon(), signal.SIGSTOP)
+            job.wait_signaled("worker")
+            upgrade(mount)
+        job.wait_exited("holder")
+        time.sleep(WINDOW_S)
+        assert taker.is_alive(), "released while the worker runs"
+        job.kill()
+        assert taker.returned() == []

@@ -143,6 +143,21 @@ def next_daemon(mount, action):
     os.statvfs(mount.dir)
 
 
+@contextlib.contextmanager
+def seemingly_runnable(pid):
+    """Make /proc show a daemon as runnable, so that its supervisor does not replace it."""
+    path = f"/proc/{pid}/task/{pid}/stat"
+    with tempfile.NamedTemporaryFile("w") as stat:
+        name, _, fields = Path(path).read_text().rpartition(") ")
+        stat.write(f"{name}) R{fields[1:]}")
+        stat.flush()
+        subprocess.run(["mount", "--bind", stat.name, path], check=True)
+        try:
+            yield
+        finally:
+            subprocess.run(["umount", "--lazy", "--quiet", path], check=False)  # The process may be gone.
+
+
 def crash(mount):
     next_daemon(mount, mount.kill_daemon)
 
