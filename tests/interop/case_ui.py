@@ -143,6 +143,15 @@ def tree_lock_is_explained(g, b):
     visit(b, g)
 
 
+def blocking_file_is_explained(c, g, b):
+    with c.wait_leader().connect() as client:
+        client.open_session()
+        equal(client.write_file(b"stuck", b"step 2\n")["code"], "ok", "a small file")
+    b.run("location.hash = '#/stuck'")
+    b.wait_text("#lock-holds .empty", "O_EXCL fails")
+    visit(b, g)
+
+
 def hostile_text_is_escaped(g, b):
     """Untrusted text is rendered as plain text and cannot imitate another name."""
     markup = "<img src=x onerror=\"document.title='caught'\"><b>bold</b>"
@@ -340,6 +349,7 @@ def main(t):
     layout_is_readable_and_accessible(g, b)
     holder_labels_use_the_known_fields(b)
     long_entries_are_shown_in_full(c, g, b)
+    blocking_file_is_explained(c, g, b)
     equal(b.complaints(), [], "the browser's console")
     b.close()
     equal(g.process.end(), 0, "exit status")
