@@ -167,7 +167,9 @@ def test_killed_supervisor_causes_a_signal_only_with_lost():
 
 
 def test_upgrade_keeps_the_locks_of_a_job_that_no_daemon_has_saved():
-    code = JOBS["child's lock"].replace("flock('third'); ", "")  # The first process exits without the daemon.
+    # The parent exits without the daemon, so no later search finds its children.
+    code = ("os.close(lease('first')); worker(); start('''flock('second'); await_signal('holder')'''); "
+            "await_signal('parent')")
     with racing(LONG_GRACE, "") as race, Job(race, code) as job:
         mount = race.mounts[0]
         job.pid("holder")
@@ -177,7 +179,7 @@ def test_upgrade_keeps_the_locks_of_a_job_that_no_daemon_has_saved():
         race.settle()
         with seemingly_runnable(mount.daemon()):
             os.kill(mount.daemon(), signal.SIGSTOP)
-            job.wait_signaled("worker")
+            job.wait_exited("parent")
             upgrade(mount)
         job.wait_exited("holder")
         time.sleep(WINDOW_S)
