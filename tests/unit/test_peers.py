@@ -178,8 +178,8 @@ class ClientFailure(unittest.TestCase):
 class Picture(unittest.TestCase):
     def setUp(self):
         self.results = on_both_networks(results(
-            holdfast_reopen={}, holdfast_excl={}, holdfast_native={}, etcd={"gap_ms": 1281.0}, zookeeper={},
-            redlock={"gap_ms": None}, glusterfs={"gap_ms": None}))
+            holdfast_wait={"gap_ms": None}, holdfast_reopen={}, holdfast_excl={}, holdfast_native={},
+            etcd={"gap_ms": 1281.0}, zookeeper={}, redlock={"gap_ms": None}, glusterfs={"gap_ms": None}))
         self.svg = ElementTree.fromstring(peers_picture.picture(self.results))
 
     def bars(self, svg):
