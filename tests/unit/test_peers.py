@@ -197,9 +197,9 @@ class Picture(unittest.TestCase):
         others = copy.deepcopy(self.results)
         others["slow_rows"]["etcd"][0]["cycles_64"] /= 2
         bars = self.bars(ElementTree.fromstring(peers_picture.picture(others)))
-        self.assertEqual(len(bars), 7 + 7 + 7 + 4 + 4)
+        self.assertEqual(len(bars), 8 + 8 + 8 + 4 + 4)
         widths = [float(b.get("width")) for b in bars]
-        self.assertAlmostEqual(widths[3], widths[0] / 2, delta=0.1)
+        self.assertAlmostEqual(widths[4], widths[0] / 2, delta=0.1)
         for b in bars:
             self.assertLess(float(b.get("x")) + float(b.get("width")), float(self.svg.get("width")))
             self.assertLess(float(b.get("y")), float(self.svg.get("height")))
