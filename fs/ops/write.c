@@ -159,7 +159,8 @@ static void write_contents(struct write_call *w, struct fuse_request *r, const s
     struct bytes data = bytes_of(w->data.data, w->size);
     /* Neither a late note nor the first bytes of a renewal may leave a file, which would block O_EXCL. */
     bool is_late = is_at_free_name(h, former) &&
-                   ((former->lost && former->use == LEASE_PINNED) ||
+                   ((former->lost && former->use == LEASE_PINNED &&
+                     (!inode_is_lease(h->inode) || h->inode->id == former->token)) ||
                     (w->plan.n_steps == 0 && w->plan.next.state == LINE_WAITING));
     if (is_late)
         referent_apply(h, ON_USE);

@@ -302,6 +302,13 @@ static bool touches_lost_lease(const struct refusal *r)
            !r->call->had_locks && r->object.file_id == 0 && may_remember_lease(r);
 }
 
+/* Its late note must not become a file either. */
+static bool writes_to_lost_lease(const struct refusal *r)
+{
+    return r->request->head.opcode == FUSE_WRITE && !r->process->mount->options.files &&
+           r->object.file_id == 0 && may_remember_lease(r);
+}
+
 /* A holder's unlink detaches the mount's descriptors of a lock without contents. */
 static bool may_be_detached(const struct refusal *r)
 {
@@ -459,8 +466,8 @@ static bool explains_write(const struct refusal *r, int error)
     switch (error) {
     case ESTALE:
         return may_have_lost_lock(r) || may_have_lost_lease(r) || is_removed(r) ||
-               may_be_detached(r) || touches_lost_lease(r) || bypasses_name_lock(r) || needs_file ||
-               cannot_become_lease(r);
+               may_be_detached(r) || touches_lost_lease(r) || writes_to_lost_lease(r) ||
+               bypasses_name_lock(r) || needs_file || cannot_become_lease(r);
     case EPERM:
         return was_held_by_other(r, r->object) ||
                (r->request->head.opcode == FUSE_SETATTR && (lacks_files || is_of_ended_lease(r)));
