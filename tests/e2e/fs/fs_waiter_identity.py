@@ -400,7 +400,7 @@ def test_write_stores_a_file_if_another_process_vacates_the_name_meanwhile():
 
 
 def open_as_former_holder(race, host):
-    os.write(host.open("job", EXCL), b"renew\n")
+    os.write(host.open("job", EXCL), b"note\n")  # After a command, no text would be stored.
     race.break_lock(host, "job")
     race.settle()
     return host.open("job", CREATE)
