@@ -152,6 +152,19 @@ static bool is_at_free_name(const struct handle *h, const struct lease *former)
     return former != NULL && !former->left && h->inode->file_id == 0;
 }
 
+/* Return true if text is meant for `former`, and not for a later lease or the caller's new lock. */
+static bool
+is_late_note(const struct handle *h, const struct fuse_request *r, const struct lease *former)
+{
+    struct target target = target_of_inode(h->inode);
+    struct lineage caller;
+    if (!former->lost || former->use != LEASE_PINNED || lock_owner_of_handle(h) != NULL ||
+        (inode_is_lease(h->inode) && h->inode->id != former->token))
+        return false;
+    fuse_request_lineage(r, &caller);
+    return lock_owner_find_authorized(h->fs, &target, r->caller.uid, &caller) == NULL;
+}
+
 /* Store the data of a write that has no command in a small file. */
 static void write_contents(struct write_call *w, struct fuse_request *r, const struct lease *former)
 {
@@ -159,8 +172,7 @@ static void write_contents(struct write_call *w, struct fuse_request *r, const s
     struct bytes data = bytes_of(w->data.data, w->size);
     /* Neither a late note nor the first bytes of a renewal may leave a file, which would block O_EXCL. */
     bool is_late = is_at_free_name(h, former) &&
-                   ((former->lost && former->use == LEASE_PINNED &&
-                     (!inode_is_lease(h->inode) || h->inode->id == former->token)) ||
+                   (is_late_note(h, r, former) ||
                     (w->plan.n_steps == 0 && w->plan.next.state == LINE_WAITING));
     if (is_late)
         referent_apply(h, ON_USE);
