@@ -1,5 +1,5 @@
 <?php
-// Hold a lock while the work runs. Mount with lost=TERM,grace=5s to stop the work if the lock is lost.
+// Hold a lock while the work runs. Mount with lost=TERM,grace=5s,lost_scope=renewed to stop it after a loss.
 function with_lock(string $name, callable $work): mixed
 {
     $lock = fopen("/locks/.wait=30s/$name", 'r+e') ?: throw new RuntimeException("cannot lock $name");
