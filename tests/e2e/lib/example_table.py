@@ -27,7 +27,7 @@ GUIDE, ELECTION, EXISTING = (f"docs/guides/{name}.md" for name in
                              ("locking-from-code", "leader-election", "existing-programs"))
 SERVICE, SCRIPT, ITEMS = "service", "script", "items"
 FAST_LANGUAGES = ("c", "sh", "py", "mjs", "pl")
-LOST_OPTIONS = "lost=TERM,grace=5s"
+LOST_OPTIONS = "lost=TERM,grace=5s,lost_scope=renewed"
 
 
 @dataclass
