@@ -7,22 +7,22 @@
 #include <signal.h>
 #include <stdlib.h>
 
-static void pack_order(const struct stop_order *o, Saved__PendingKill *m, struct buf *out)
+static void pack_order(const struct stop_order *o, Saved__PendingKill m, struct buf *out)
 {
     Saved__Frozen frozen = SAVED__FROZEN__INIT;
     Saved__Process process = saved_process(o->process);
     Saved__Origin since = saved_origin(o->since);
-    frozen.process = m->process = &process;
-    frozen.uid = m->uid = o->uid;
-    frozen.order = m;
-    m->job = o->job;
-    m->since = &since;
-    m->signal = (uint32_t)o->plan.signal;
-    m->event_boot_ns = o->plan.event_boot_ns;
-    m->end_boot_ns = o->plan.kill_boot_ns;
-    m->session = true;
-    m->is_final = !o->plan.is_frozen;
-    pack_add(out, o->plan.is_frozen && m->lock == NULL ? &frozen.base : &m->base);
+    frozen.process = m.process = &process;
+    frozen.uid = m.uid = o->uid;
+    frozen.order = &m;
+    m.job = o->job;
+    m.since = &since;
+    m.signal = (uint32_t)o->plan.signal;
+    m.event_boot_ns = o->plan.event_boot_ns;
+    m.end_boot_ns = o->plan.kill_boot_ns;
+    m.session = true;
+    m.is_final = !o->plan.is_frozen;
+    pack_add(out, o->plan.is_frozen && m.lock == NULL ? &frozen.base : &m.base);
 }
 
 static void pack_member(const struct saved *s, struct buf *out)
@@ -35,7 +35,7 @@ static void pack_member(const struct saved *s, struct buf *out)
         order.process.start = 0;
         order.plan.kill_boot_ns = 1;
     }
-    pack_order(&order, &m, out);
+    pack_order(&order, m, out);
 }
 
 static void pack_search(const struct saved *s, struct buf *out)
@@ -60,7 +60,7 @@ static void pack_search(const struct saved *s, struct buf *out)
     lock.inos = file.inos;
     lock.n_inos = p->lock.heirs != NULL ? FILE_IDENTITY_INOS : 0;
     m.lock = &lock;
-    pack_order(&p->order, &m, out);
+    pack_order(&p->order, m, out);
 }
 
 const struct saved_type member_saved_type = {.kind = SAVED_PENDING_KILL, .pack = pack_member},
