@@ -2,6 +2,7 @@
 
 #include "raftstore/client/deadline.h"
 
+#include <errno.h>
 #include <signal.h>
 
 #define PAUSE_NS NS_PER_MS /* Between two turns, for renewals and requests. */
@@ -13,6 +14,15 @@ bool job_signal_applies(const struct fs *fs, const struct lease *lease)
                                               lease->may_be_directory);
 }
 
+static uint64_t lease_deadline_boot_ns(const struct lease *lease)
+{
+    if (lease->deadline == NULL)
+        return 0;
+    struct client_lease_state state = client_lease_state(lease->deadline);
+    bool is_capped = state.cap_boot_ns != 0 && state.cap_boot_ns < state.until_boot_ns;
+    return is_capped ? state.cap_boot_ns : state.until_boot_ns;
+}
+
 struct stop_plan job_signal_plan(const struct fs *fs,
                                  const struct lease *lease,
                                  enum loss_reason reason,
@@ -22,11 +32,7 @@ struct stop_plan job_signal_plan(const struct fs *fs,
     struct stop_cause cause = {reason, info.session_deadline_boot_ns, info.session_grace_ms,
                                may_resume, fs->ending == LOSS_SHUTDOWN};
     if (lease != NULL) {
-        struct client_lease_state state = lease->deadline != NULL
-                                              ? client_lease_state(lease->deadline)
-                                              : (struct client_lease_state){0};
-        bool is_capped = state.cap_boot_ns != 0 && state.cap_boot_ns < state.until_boot_ns;
-        cause.deadline_boot_ns = is_capped ? state.cap_boot_ns : state.until_boot_ns;
+        cause.deadline_boot_ns = lease_deadline_boot_ns(lease);
         cause.grace_ms = lease->grace_ms;
     }
     return stop_plan(fs->options, cause, clock_boot_ns(clock_system()));
@@ -94,6 +100,75 @@ void job_signal_lease(struct fs *fs, struct lease *h, struct stop_plan plan)
     lease_changed(h);
     LIST_FOREACH(l, &h->lockers, in_lease) {
         job_signal_lock(l, plan);
+    }
+}
+
+/* Return true if one of the first `n` processes of `lost` has taken `lock`, or is an ancestor. */
+static bool is_below(const struct lock_job *lock, const struct lock_job *lost, unsigned n)
+{
+    for (unsigned i = 0; i < lock->n_successors; i++) {
+        for (unsigned k = 0; k < n && k < lost->n_successors; k++) {
+            if (process_equal(lock->successors[i], lost->successors[k]))
+                return true;
+        }
+    }
+    return false;
+}
+
+/* Keep the other locks of a job whose holder has exited, until the job's SIGKILL is due.
+ * @lease: the expired lease, or NULL if the session has expired, with all its locks. */
+static void keep_other_locks(struct fs *fs, struct lock_job lost, const struct lease *lease)
+{
+    struct stopping *s = &fs->stopping;
+    struct stop_plan plan = job_signal_plan(fs, lease, LOSS_EXPIRED, false);
+    unsigned n = lease != NULL ? lost.n_holders : 2; /* flock(1) locks for its parent. */
+    if (lost.n_successors == 0 || !stop_plan_is_final(&plan) ||
+        plan.kill_boot_ns <= clock_boot_ns(clock_system()))
+        return;
+    struct job_mark mark = {.job = lost.successors[0].pid};
+    if (stopping_keeps(s, &mark) || process_signal(lost.successors[0], 0, 0) != -ESRCH)
+        return;
+    stopping_await_unknown(
+        s, mark.job,
+        deadline_after_grace(plan.event_boot_ns, lease != NULL
+                                                     ? lease->grace_ms
+                                                     : client_info(fs->client).session_grace_ms));
+    for (const struct lock_file *f = fs->lock_files; f != NULL && lease != NULL; f = f->hh.next) {
+        FOREACH_OWNER(l, f) {
+            struct lock_job job = job_of_lock(l);
+            if (l->ranges.n > 0 && is_below(&job, &lost, n)) {
+                stopping_mark(s, &l->mark, mark.job);
+                lock_owner_changed(l);
+            }
+        }
+    }
+    for (struct lease *h = fs->leases.by_token; h != NULL; h = h->hh.next) {
+        struct lock_job job = lease_job_describe(h);
+        if (h != lease && h->state == LEASE_LIVE && is_below(&job, &lost, n)) {
+            stopping_mark(s, &h->job.mark, mark.job);
+            lease_changed(h);
+        }
+    }
+}
+
+void job_signal_restored(struct fs *fs)
+{
+    uint64_t now_boot_ns = clock_boot_ns(clock_system());
+    if (!fs->stopping.journal->is_incomplete || !job_signal_applies(fs, NULL) ||
+        fs->options->lost_freeze)
+        return;
+    for (struct lease *h = fs->leases.by_token; h != NULL; h = h->hh.next) {
+        if (h->state == LEASE_LIVE && (job_signal_applies(fs, h) || h->holder_exited) &&
+            lease_deadline_boot_ns(h) <= now_boot_ns)
+            keep_other_locks(fs, job_of_lease(fs, h), h);
+    }
+    if (client_info(fs->client).session_deadline_boot_ns > now_boot_ns)
+        return;
+    for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
+        FOREACH_OWNER(l, f) {
+            if (lock_owner_holds(l))
+                keep_other_locks(fs, job_of_lock(l), NULL);
+        }
     }
 }
 

@@ -27,4 +27,9 @@ void job_signal_send(struct fs *fs, bool is_urgent);
  * Return: as stopping_note_close(). */
 uint32_t job_signal_on_flush(struct handle *h, uint32_t tid);
 
+/* Call when all locks are restored, and before any ends.
+ * Between two supervisors, a standby signals the jobs of expired
+ * locks, and no search finds the members that those signals have orphaned. */
+void job_signal_restored(struct fs *fs);
+
 #endif

@@ -4,6 +4,7 @@
 #include "fs/flock/lock_owner_ranges.h"
 #include "fs/flock/lock_owner_saved.h"
 #include "fs/flock/request.h"
+#include "fs/loss/job_signal.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/recovery/restore_leases.h"
 #include "fs/saved/saved_fields.h"
@@ -170,6 +171,7 @@ int lockers_restore(struct fs *fs)
         qsort(all.list, all.n, sizeof all.list[0], by_number);
     restore_covers(&all);
     finish(fs, &all);
+    job_signal_restored(fs);
     leases_restored(fs);
     lock_lost_restored(fs);
     lock_lost_by_reinstatement(fs, clock_boot_ns(clock_system()));

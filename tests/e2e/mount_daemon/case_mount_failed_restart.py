@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """A restart, live upgrade or takeover that fails keeps the mount's locks, or signals their holders."""
-# seconds: 35
+# seconds: 42
 import os
 import shutil
 import signal
@@ -111,6 +111,25 @@ def late_successor_keeps_the_lock_until_an_orphan_is_killed(s):
     s.process.wait(LIMIT_S)
 
 
+def late_successor_keeps_the_other_lock_of_a_signaled_job(s):
+    options = s.valid.replace("grace 2s", "grace 4s")
+    script = """set -C; echo renew 10m >"$0/first"; sh -c 'trap "" TERM; echo $$; exec sleep 600' & read -r _
+                flock --close "$0/second" sh -c 'echo renew 2s >>"$0/first"; echo; exec sleep 600' "$0"; true"""
+    s.start_with(options)
+    with subprocess.Popen(["sh", "-c", script, s.dir], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          start_new_session=True) as job:
+        orphan = int(job.stdout.readline())
+        job.stdin.close()
+        job.stdout.readline()
+        s.stop_for_a_restart()
+        job.wait(LIMIT_S)
+        s.start_with(options)
+        subprocess.run(["flock", f"{s.dir}/second", "true"], check=True, timeout=LIMIT_S)
+        check(not is_working(orphan), "the orphan still works after the next grant")
+    s.process.terminate()
+    s.process.wait(LIMIT_S)
+
+
 def hanging_takeover_signals_the_holder(s):
     s.start_with(s.valid, session_ttl="6s")
     holder = s.hold("taken-over")
@@ -151,6 +170,7 @@ def main(t):
         failed_successor_stops_the_holder(s, holder)
         missing_successor_signals_the_holder(s)
         late_successor_keeps_the_lock_until_an_orphan_is_killed(s)
+        late_successor_keeps_the_other_lock_of_a_signaled_job(s)
         hanging_takeover_signals_the_holder(s)
         only_a_failed_live_upgrade_stops_the_holder(s)
     finally:
