@@ -22,6 +22,13 @@ def may_be_busy(model: Model, process: Process, step: Step) -> bool:
                for file in files if file and len(model.names_of(file)) > 1 for lock in file.locks)
 
 
+def may_be_late_note(model: Model, process: Process, step: Step, d: Description | None) -> bool:
+    """Whether ESTALE is correct too, because the former holder of an expired lease writes to a name without a file."""
+    if step.op != "pwrite" or not d or d.file or model.holds(d):
+        return False
+    return any(name == d.name and process.descends_from(holder) for holder, name in model.expired)
+
+
 def may_be_fenced(model: Model, process: Process, step: Step, d: Description | None) -> bool:
     """Whether ESTALE is correct too.  A lost lock also fences the name under which its mount has last seen the file."""
     if step.op not in CHANGES or (step.op == "open" and "O_TRUNC" not in step.args[2]) or (d and model.holds(d)):

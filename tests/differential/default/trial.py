@@ -14,7 +14,7 @@ from call import AT_FDCWD, FCNTL_COMMANDS, FCNTL_TYPES, FLOCK_TYPES, LOCKING, No
 from default.disk import Disk
 from default.model import Model, Refused, open_flags
 from default.objects import Description, File, Process
-from default.open_cases import is_skipped, may_be_busy, may_be_fenced
+from default.open_cases import is_skipped, may_be_busy, may_be_fenced, may_be_late_note
 from default.properties import check_properties
 from failure import Mismatch, eventually, outcome
 from state import Attributes
@@ -104,7 +104,8 @@ class DefaultTrial:
             # unlink waits only for the release of the first of the caller's locks.
             releases_several = bool(removed and sum(process.descends_from(lock.process) for lock in removed.locks) > 1)
             allowed = {errno.EBUSY: may_be_busy(model, process, step),
-                       errno.ESTALE: may_be_fenced(model, process, step, description)}
+                       errno.ESTALE: (may_be_fenced(model, process, step, description) or
+                                      may_be_late_note(model, process, step, description))}
             if any(allowed.values()):
                 got = process.on_mount.call(encode(step, description))
                 if allowed.get(-got.result):
