@@ -152,14 +152,14 @@ static bool is_at_free_name(const struct handle *h, const struct lease *former)
     return former != NULL && !former->left && h->inode->file_id == 0;
 }
 
-/* Return true if text is meant for `former`, and not for a later lease or the caller's new lock. */
+/* Return true if text is meant for `former`, and not for a later lease or lock at its name. */
 static bool
 is_late_note(const struct handle *h, const struct fuse_request *r, const struct lease *former)
 {
     struct target target = target_of_inode(h->inode);
     struct lineage caller;
     if (!former->lost || former->use != LEASE_PINNED || lock_owner_of_handle(h) != NULL ||
-        (inode_is_lease(h->inode) && h->inode->id != former->token))
+        (inode_is_lease(h->inode) ? h->inode->id != former->token : !h->is_creator))
         return false;
     fuse_request_lineage(r, &caller);
     return lock_owner_find_authorized(h->fs, &target, r->caller.uid, &caller) == NULL;

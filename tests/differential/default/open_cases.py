@@ -23,8 +23,8 @@ def may_be_busy(model: Model, process: Process, step: Step) -> bool:
 
 
 def may_be_late_note(model: Model, process: Process, step: Step, d: Description | None) -> bool:
-    """Whether ESTALE is correct too, because the former holder of an expired lease writes to a name without a file."""
-    if step.op != "pwrite" or not d or d.file or model.holds(d):
+    """Whether ESTALE is correct too, because the former holder of an expired lease writes to the free name."""
+    if step.op != "pwrite" or not d or d.file or model.target(d):
         return False
     return any(name == d.name and process.descends_from(holder) for holder, name in model.expired)
 
