@@ -53,7 +53,6 @@ static bool is_late(const struct process *p)
 {
     const struct mount *m = p->mount;
     return !had_fault(p) && m->awake_ns < p->wait.began_ns &&
-
            mount_now_ns(m) > p->wait.queued_ns + (p->wait.ms + LATE_MS) * NS_PER_MS;
 }
 
