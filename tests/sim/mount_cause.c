@@ -302,10 +302,11 @@ static bool touches_lost_lease(const struct refusal *r)
            !r->call->had_locks && r->object.file_id == 0 && may_remember_lease(r);
 }
 
-/* Its late note must not become a file either. */
+/* Its late note at the free name must not become a file either. */
 static bool writes_to_lost_lease(const struct refusal *r)
 {
     return r->request->head.opcode == FUSE_WRITE && !r->process->mount->options.files &&
+           r->process->files[0].is_creator && !holds_through_descriptor(r) &&
            r->object.file_id == 0 && may_remember_lease(r);
 }
 

@@ -73,7 +73,7 @@ void process_created(struct process *p, const struct answer *a)
 
 struct file process_opened(const struct process *p, fuse_ino_t ino, const struct answer *a)
 {
-    struct file f = {.ino = ino, .fi = a->fi};
+    struct file f = {.ino = ino, .fi = a->fi, .is_creator = a->entry.ino != 0};
     f.outlives_name = p->mount->options.files && p->call.level >= LOCK_LEVEL_IDENTITY &&
                       process_file_id(p, &f) != 0;
     note_name(p, &f);

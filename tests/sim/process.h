@@ -50,6 +50,7 @@ struct file {
     unsigned path;
     uint64_t since_index;
     bool outlives_name;  /* The file can still be locked after its removal. */
+    bool is_creator;     /* The open found the name free. */
     bool has_locked;     /* A lock has been granted through it. */
     bool has_used_fcntl; /* One of those was an fcntl lock, and no close(2) has followed. */
     bool is_stale;       /* fsync(2) has reported a lost lock. */
