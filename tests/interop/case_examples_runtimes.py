@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The manual's examples work only under their lock in Go, Java, Rust, C#, Ruby and PHP, and in PHP-FPM and gunicorn."""
+"""The manual's examples work only under their lock in six more languages, the clients, PHP-FPM and gunicorn."""
 # seconds: 150
 # sanitized: no
 import glob

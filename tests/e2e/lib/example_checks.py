@@ -7,11 +7,14 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import example_clients
+import example_lines
 import example_table
 import languages
 from cluster import Failed, Skip, check, equal, wait_for
-from example_table import ELECTION, ITEMS, LOST_OPTIONS, SCRIPT, SERVICE
+from example_table import CLIENT, ELECTION, ITEMS, LOST_OPTIONS, SCRIPT, SERVICE
 from example_trial import LIMIT_S, Trial
+from gateway import Gateway
 
 SECOND_USER = 65534
 TASKS, ROUNDS = 50, 20
@@ -32,7 +35,7 @@ def works_only_after_a_busy_lock_is_released(trial, user=None):
         equal(trial.lines("begin"), [trial.report()["token"]], "the token that the work received")
     trial.finish()
     check(trial.succeeds(), "the example failed")
-    trial.wait_free()
+    trial.wait_free("success")
 
 
 def second_user_works_only_after_the_release(trial):
@@ -52,7 +55,8 @@ def fails_without_a_quorum(trial):
 
 def fails_without_a_mount(trial):
     """An example that cannot detect this relies on a listed caveat: the empty mount point must not be writable."""
-    detects = trial.example.uses_wait_directory or "/locks/.holdfast" in trial.example.code
+    example = trial.example
+    detects = example.uses_wait_directory or "/locks/.holdfast" in example.code or not example.uses_files
     empty = trial.directory / "empty"
     empty.mkdir()
     trial.start(unmounted=empty, user=None if detects else SECOND_USER)
@@ -64,8 +68,7 @@ def failed_work_ends_the_lock(trial):
     trial.start()
     trial.wait_working()
     trial.finish(b"f")
-    # The lines of the lock file tools return the status of their unlock command.
-    check(not trial.succeeds() or trial.example.orphans_work, "the example hides the failure")
+    check(not trial.succeeds() or trial.example.hides_failure, "the example hides the failure")
     equal(trial.starts(), 1, "steps that have started")
     trial.wait_free("failure")
 
@@ -74,8 +77,13 @@ def check_signal(trial, number, send=os.kill):
     trial.start()
     trial.wait_working()
     send(trial.process.pid, number)
-    replaced_by_work = "exec ./work" in trial.example.code
-    if trial.example.kind != SCRIPT or (replaced_by_work and number == signal.SIGKILL):
+    replaced_by_work = "exec ./work" in trial.example.code or "flock -F" in trial.example.code
+    if trial.example.stops_work and number == signal.SIGKILL:
+        wait_for("the work or the lock to end", LIMIT_S, lambda: not trial.is_held() or not trial.is_working(), 0.1)
+        check(not trial.is_working(), "the work outlives the lock")
+    elif trial.example.kind == CLIENT and number.name not in trial.example.expires:
+        pass  # asyncio cancels the task only when its work yields.
+    elif trial.example.kind != SCRIPT or (replaced_by_work and number == signal.SIGKILL):
         trial.process.wait(LIMIT_S)
     elif not trial.example.orphans_work:
         time.sleep(OBSERVE_S)
@@ -107,14 +115,14 @@ def sigkill_ends_the_lock_after_the_work(trial):
 
 
 def lost_lock_stops_the_work(trial):
-    trial.start(variant="" if trial.example.notices_loss else "-lost")
+    trial.start(variant="" if trial.example.notices_loss or trial.example.stops_work else "-lost")
     trial.wait_working()
     trial.cluster.cli("break", trial.lock, "--token", trial.report()["token"])
     if trial.example.notices_loss:
         trial.finish(b"\n" if trial.example.kind == ITEMS else b"")
         equal((trial.succeeds(), trial.starts()), (False, 1), "success, and steps that have started")
     else:
-        wait_for("the mount to stop the work", LIMIT_S, lambda: not trial.is_working(), 0.1)
+        wait_for("the work to stop", LIMIT_S, lambda: not trial.is_working(), 0.1)
     trial.wait_free()
 
 
@@ -198,7 +206,7 @@ COLUMNS = {
     lost_lock_stops_the_work: every,
     works_only_after_a_busy_lock_is_released: every,
     second_user_works_only_after_the_release: every,
-    fails_if_the_lock_stays_busy: lambda example: "/.wait=30s/" in example.code,
+    fails_if_the_lock_stays_busy: lambda example: "/.wait=30s/" in example.code or example.kind == CLIENT,
     fails_without_a_quorum: every,
     fails_without_a_mount: every,
     failed_work_ends_the_lock: lambda example: example.kind != ITEMS,
@@ -234,6 +242,7 @@ def start_cluster(t):
     for name, options in mounts.items():
         # Nothing expires during a test, so a lock that becomes free was released.
         cluster.mount(name, options=f"host={name},ttl=30m,session_ttl=30m,{options}")
+    cluster.gateway = Gateway(cluster).wait_ready()
     return cluster
 
 
@@ -241,7 +250,7 @@ def run(t, tier, more_cells=()):
     """Check the examples of a tier, or the named ones.  `more_cells` has pairs of a check and an example's name."""
     t.need_root()
     t.need_fuse()
-    table = {example.name: example for example in example_table.examples()}
+    table = {row.name: row for rows in (example_table, example_lines, example_clients) for row in rows.examples()}
     example_table.check_complete(table.values())
     equal(set(t.arguments) - set(table), set(), "unknown examples")
     Trial.set_up(t)
@@ -255,7 +264,7 @@ def run(t, tier, more_cells=()):
 
     cluster = start_cluster(t)
     cells = [(column, Trial(cluster, table[name], column.__name__)) for column, name in pairs]
-    with ThreadPoolExecutor(8) as pool:
+    with ThreadPoolExecutor(12) as pool:
         results = list(pool.map(passes, [cell for cell in cells if cell[0] is not fails_without_a_quorum]))
         followers = cluster.followers()
         for node in followers:

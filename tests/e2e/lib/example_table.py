@@ -1,17 +1,21 @@
-"""The file-locking examples of the README, the manual and docs/examples.  example_checks.py has the table's columns.
+"""The locking examples of the README, the manual and docs/examples.
+
+example_lines.py and example_clients.py add rows, and example_checks.py has the table's columns.
 
 Only an example's paths are changed: it reaches the mount and the wait directory through the symbolic links `locks` and
-`wait` in its working directory.  There are three kinds of examples:
+`wait` in its working directory.  There are four kinds of examples:
 
 - A SERVICE is a function.  Its driver in tests/e2e/examples takes the arguments TASKS and ROUNDS, and calls it ROUNDS
   times in each concurrent task.  The driver prints "error" for a failed call and "idle" at the end, and keeps running.
 - A SCRIPT runs ./work and exits.
+- A CLIENT program works once under a lock of a client library, and exits.
 - An ITEMS program processes the lines of its standard input under a lease.
 
-The work of the first two prints "begin TOKEN", reads an order from the FIFO `control`, and prints "end TOKEN".  The
+The work of the first three prints "begin TOKEN", reads an order from the FIFO `control`, and prints "end TOKEN".  The
 order "f" makes it fail, "c" cancels it, and "x" is a fatal error.  Without an order, it succeeds.
 """
 import re
+import shutil
 import textwrap
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -25,7 +29,8 @@ ROOT = Path(programs.ROOT)
 EXAMPLES, DRIVERS = ROOT / "docs/examples", ROOT / "tests/e2e/examples"
 GUIDE, ELECTION, EXISTING = (f"docs/guides/{name}.md" for name in
                              ("locking-from-code", "leader-election", "existing-programs"))
-SERVICE, SCRIPT, ITEMS = "service", "script", "items"
+SERVICE, SCRIPT, CLIENT, ITEMS = "service", "script", "client", "items"
+EVERY_EVENT = ("failure", "SIGINT", "SIGTERM", "SIGKILL")
 FAST_LANGUAGES = ("c", "sh", "py", "mjs", "pl")
 LOST_OPTIONS = "lost=TERM,grace=5s,lost_scope=renewed"
 
@@ -41,7 +46,10 @@ class Example:
     mount: str = "default"
     waits: bool = True  # Otherwise it fails if the lock is busy.
     expires: tuple = ()  # The events after which its lease lasts until the TTL expires.
-    notices_loss: bool = False  # Otherwise it needs LOST_OPTIONS.
+    lingers: bool = False  # It keeps the lock for a minimum time, also after a success.
+    notices_loss: bool = False  # It fails at its next step.
+    stops_work: bool = False  # It kills its work after a loss.  An example that does neither needs LOST_OPTIONS.
+    hides_failure: bool = False  # It exits with the status of its unlock command.
     orphans_work: bool = False  # A listed caveat: the work outlives the lock if only the shell is killed.
     command: list = field(default_factory=list)
     driver: list = field(default_factory=list)
@@ -49,6 +57,10 @@ class Example:
     @property
     def uses_wait_directory(self):
         return "/.wait=" in self.code
+
+    @property
+    def uses_files(self):
+        return self.kind != CLIENT and not re.search("holdfast (run|acquire) ", self.code)
 
     def build(self, directory):
         directory.mkdir()
@@ -59,19 +71,35 @@ class Example:
             appended = source.read_text() if source.suffix == ".cs" else ""
             driver.write_text((DRIVERS / driver.name).read_text() + appended)
             self.driver = languages.build(driver)
-        if self.kind == ITEMS:
+        if self.kind == CLIENT:
+            self.command = build_client(source)
+        elif self.kind == ITEMS:
             self.command = [*languages.build(source), "locks/job", "900", "note"]
         else:
             self.command = [*self.driver, "1", "1"] if self.kind == SERVICE else [self.shell, str(source)]
 
 
+def build_client(source):
+    directory, clients = source.parent, ROOT / "tools/clients"
+    if source.suffix == ".cjs":
+        shutil.copytree(clients / "node", directory / "node_modules/holdfast")
+        return ["node", str(source)]
+    if source.suffix == ".go":
+        shutil.copy(DRIVERS / "client_work.go", directory)
+        (directory / "go.mod").write_text("module example\nrequire holdfast.invalid/holdfast v0.0.0\n"
+                                          f"replace holdfast.invalid/holdfast => {clients}/go\n")
+    else:
+        shutil.copytree(clients / "python/holdfast", directory / "holdfast")
+    return languages.build(source)
+
+
 def redirect(code):
     code = re.sub(r"/locks/\.wait=(30s|forever)/", "wait/", code).replace("/locks/.holdfast", "mount/.holdfast")
-    return re.sub(r"(?<!\w)/lock(s|files)/", "locks/", code)
+    return re.sub(r"(?<![\w.])/lock(s|files)/", "locks/", code)
 
 
 def blocks(page):
-    return re.findall(r"^```\w+\n(.*?)^```$", (ROOT / page).read_text(), re.M | re.S)
+    return re.findall(r"^ *```\w+\n(.*?)^ *```$", (ROOT / page).read_text(), re.M | re.S)
 
 
 def only(texts, part):
@@ -86,22 +114,20 @@ def program_line(name):
 
 
 def examples():
-    every_event = ("failure", "SIGINT", "SIGTERM", "SIGKILL")
     for suffix in languages.COMMANDS:
         tier = "e2e" if suffix in FAST_LANGUAGES else "interop"
         hold, lease = (EXAMPLES / languages.file_name(name, suffix) for name in ("hold", "lease"))
         yield Example(hold.name, SCRIPT if suffix == "sh" else SERVICE, hold.read_text(), tier)
-        yield Example(lease.name, ITEMS, lease.read_text(), tier, waits=False, expires=every_event, notices_loss=True)
+        yield Example(lease.name, ITEMS, lease.read_text(), tier, waits=False, expires=EVERY_EVENT, notices_loss=True)
 
     readme = [line.partition("#")[0] for line in blocks("README.md")[0].splitlines()]
     acquire, *later = (line for line in readme if "/locks/job" in line)
     lock_file = {"mount": "files", "waits": False}
-    yield Example("readme-flock", SCRIPT, only(readme, "flock "), lock="backup")
-    yield Example("readme-lease", SCRIPT, " && ".join([acquire, "./work", *later]), waits=False, expires=every_event,
+    yield Example("readme-lease", SCRIPT, " && ".join([acquire, "./work", *later]), waits=False, expires=EVERY_EVENT,
                   notices_loss=True)
     yield Example("hold-bash", SCRIPT, only(blocks(GUIDE), "9<>"), shell="bash")
+    yield Example("readme-wait-bash", SCRIPT, only(readme, ".wait="), shell="bash")
     for shell in "sh", "bash":
-        yield Example(f"readme-wait-{shell}", SCRIPT, only(readme, ".wait="), shell=shell)
         yield Example(f"election-{shell}", SCRIPT, only(blocks(ELECTION), ".wait="), shell=shell, lock="leader")
         yield Example(f"steps-{shell}", SCRIPT, only(blocks(GUIDE), "trap "), shell=shell, waits=False,
                       lock="deploy", expires=("SIGKILL",), notices_loss=True)
@@ -111,7 +137,8 @@ def examples():
     yield Example("pid-file", SCRIPT, only(blocks(EXISTING), "#!/bin/sh").replace("sleep infinity", "./work"),
                   lock="mydaemon.pid", **lock_file)
     for name, row in ("lockfile-progs", "lockfile-progs"), ("procmail", "procmail's lockfile"):
-        yield Example(name, SCRIPT, program_line(row), "interop", lock="report.lock", orphans_work=True, **lock_file)
+        yield Example(name, SCRIPT, program_line(row), "interop", lock="report.lock", orphans_work=True,
+                      hides_failure=True, **lock_file)
 
 
 def check_complete(table):

@@ -33,6 +33,7 @@ class Trial:
     def set_up(t):
         os.chmod(t.directory, 0o755)
         shutil.copy(DRIVERS / "work", t.directory)
+        shutil.copy(t.program("holdfast"), t.directory)  # Other users may be unable to enter the checkout.
 
     def link(self, name, target):
         (self.directory / name).unlink(missing_ok=True)
@@ -45,12 +46,18 @@ class Trial:
         self.link("locks", unmounted or f"mount/{self.name}")
         self.link("wait", f"locks/.wait={wait}")
         self.set_pausing(pauses)
+        t, gateway = self.cluster.test, self.cluster.gateway
+        closed = unmounted and f"127.0.0.1:{t.free_port('127.0.0.1')}"
+        env = dict(os.environ, PATH=f"{t.directory}:{os.environ['PATH']}", LOCK=self.lock,
+                   WAIT_S="600" if wait == "10m" and not closed and variant != "-outage" else "1",
+                   NODES=closed or self.cluster.addresses(),
+                   HOLDFAST_URL="http://" + (closed or f"{gateway.host}:{gateway.port}"))
         with open(self.directory / "output", "a") as output:
             output.truncate(0)
             os.fchmod(output.fileno(), 0o666)
             # A test that runs in the background would pass on an ignored SIGINT.
             self.process = subprocess.Popen(["env", "--default-signal=INT", *(command or self.example.command)],
-                                            cwd=self.directory, user=user, group=user, start_new_session=True,
+                                            env=env, cwd=self.directory, user=user, group=user, start_new_session=True,
                                             stdin=subprocess.PIPE, stdout=output, stderr=output, bufsize=0)
         if self.example.kind == ITEMS:
             self.send_line()
@@ -151,10 +158,16 @@ class Trial:
 
     def wait_free(self, event=None):
         path = self.observer.path(self.lock)
-        if event in self.example.expires:
-            check(self.is_held(), "the lease ended before its TTL")
-            # Only the holder's mount can shorten the lease, which may then expire before the response arrives.
-            lease = self.directory / "locks" / self.example.lock
-            with contextlib.suppress(TimeoutError):
-                lease.write_text(f"renew 500ms {self.report()['token']}\n")
-        wait_for("the lock and its file to disappear", LIMIT_S, lambda: not os.path.lexists(path), 0.1)
+        if event in self.example.expires or (event and self.example.lingers):
+            report = self.report()
+            check("token" in report, "the lease ended before its TTL")
+            if not self.example.uses_files:
+                self.cluster.cli("release", self.lock, "--token", report["token"])
+            else:
+                # The mount must not renew the shortened lease, which may expire before the response arrives.
+                with contextlib.suppress(TimeoutError):
+                    (self.directory / "locks" / self.example.lock).write_text(f"renew 500ms {report['token']}\n")
+        if self.example.lock == ".holdfast":  # A tree lock's file always exists.
+            wait_for("the lock to end", LIMIT_S, lambda: not self.is_held(), 0.1)
+        else:
+            wait_for("the lock and its file to disappear", LIMIT_S, lambda: not os.path.lexists(path), 0.1)
