@@ -4,6 +4,7 @@
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/proc.h"
+#include "raftstore/base/process_tree.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -443,6 +444,12 @@ static bool is_adopted(const struct process_entry *p, const struct process_entry
     return parent->init || p->init || p->session != p->id.pid;
 }
 
+/* A lineage omits the guard of `holdfast run`, whose own session would make the command look adopted. */
+static bool is_run_guard(const struct process_entry *p)
+{
+    return p->session == p->id.pid && strcmp(p->name, PROCESS_RUN_GUARD) == 0;
+}
+
 /* Return the cached entry of exactly this process, even if it has exited; NULL if there is none. */
 static struct process_entry *process_cached(const struct process_table *t, struct process_id id)
 {
@@ -468,6 +475,8 @@ static bool cached_lineage(const struct process_table *t, struct process_id id, 
         if (!successors_end)
             l->n_successors = l->n;
         parent = process_cached(t, p->parent);
+        if (parent != NULL && is_run_guard(parent))
+            parent = process_cached(t, parent->parent);
         successors_end = successors_end || (parent != NULL && is_adopted(p, parent));
         whole = p->parent.pid == 0 || l->n == LINEAGE_MAX;
     }
@@ -494,6 +503,10 @@ static int read_lineage(struct process_table *t, struct process_id id, struct li
         if (!successors_end)
             l->n_successors = l->n;
         r = process_parent(t, &p, &parent);
+        if (r == 0 && is_run_guard(parent)) {
+            struct process_entry *guard = parent;
+            r = process_parent(t, &guard, &parent);
+        }
         if (r == -ESRCH || r == -EACCES)
             break;
         if (r < 0) {

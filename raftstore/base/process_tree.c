@@ -77,10 +77,9 @@ uint32_t process_parent_of(uint32_t pid)
     return (uint32_t)proc_status_number(pid, "PPid", 10, 0);
 }
 
-static bool search_children(uint32_t tid, struct id_list *out)
+bool process_search_children(uint32_t parent, struct id_list *out)
 {
     struct id_list all = {0};
-    uint32_t parent = process_leader_of(tid);
     bool is_complete = parent == 0 || process_list_all(&all) == 0;
     for (size_t i = 0; i < all.n; i++) {
         if (process_parent_of(all.ids[i]) == parent)
@@ -119,7 +118,7 @@ bool process_list_children(uint32_t tid, size_t n_threads, struct id_list *out)
     /* This thread comes last, because it adopts the children of threads that exit meanwhile. */
     int status = read_children(tid, tid, out);
     if (status == -ENOENT && threads.n > 0 && access("/proc/thread-self/children", F_OK) < 0)
-        is_complete &= search_children(tid, out);
+        is_complete &= process_search_children(process_leader_of(tid), out);
     free(threads.ids);
     return is_complete && is_known(status);
 }

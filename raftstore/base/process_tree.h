@@ -44,4 +44,11 @@ bool process_list_children(uint32_t tid, size_t n_threads, struct id_list *out);
 /* Return the state letter of a thread, as in ps(1), or 0 if it is unknown. */
 char process_state(uint32_t tid);
 
+/* Append the visible children of a process by reading the parent of every process.  This also works if
+ * hidepid= hides `parent`.  Return: false if the list may be incomplete. */
+bool process_search_children(uint32_t parent, struct id_list *out);
+
+/* The name of the process between `holdfast run` and its command. */
+#define PROCESS_RUN_GUARD "run-guard"
+
 #endif
