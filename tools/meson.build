@@ -38,6 +38,7 @@ cli_run_files = [cli_name_files, files(
   'cli/run/helper.c',
   'cli/run/mount_path.c',
   'cli/run/pgoptions.c',
+  'cli/run/report.c',
   'cli/run/service.c',
 )]
 cli_acquire_files = files('cli/core/grant.c', 'cli/run/acquire.c')

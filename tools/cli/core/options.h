@@ -37,6 +37,7 @@ struct cli_run_options {
     uint64_t grace_ms;
     bool grace_given;  /* Distinguishes "--grace 0" from no --grace. */
     bool command_only; /* Do not wait for the command's descendants. */
+    bool service;      /* Signal only the command, and end its descendants when it exits. */
     bool tree;         /* Lock the given directories and everything in them (tree locks). */
     bool pgoptions;    /* Also pass the fencing tokens in $PGOPTIONS. */
     /* Hold the locks at least this long, even if the command exits earlier. */

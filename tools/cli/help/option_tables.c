@@ -210,6 +210,8 @@ const struct option_row run_options[] = {
      "not a duration from 0 to 1d (500ms, 90s, 5m, ...)", .set = mark_grace_given},
     {"kill-after-loss", "SIGNAL", "signal CMD if the locks are lost (TERM)",
      .set = set_loss_signal},
+    {"service", NULL, "signal only CMD; end the rest when it exits", OPTION_FLAG,
+     FIELD(run.service)},
     {"command-only", NULL, "do not wait for the descendants of CMD", OPTION_FLAG,
      FIELD(run.command_only)},
     {"pgoptions", NULL, "pass the fencing tokens to PostgreSQL", OPTION_FLAG, FIELD(run.pgoptions)},

@@ -59,9 +59,10 @@ static void on_guard_exit(struct child *c, int status)
     end_witness(c);
     if (c->state->is_empty || status == 0 || c->over)
         return;
-    c->is_unguarded = true;
+    c->is_unguarded = c->is_killing = true;
     c->state->command_only = false;
-    cli_report("the guard process has died; SIGKILL sent to the command and its descendants");
+    run_report("the guard process has died; SIGKILL sent to the command%s",
+               descendants_are_visible() ? " and its descendants" : "");
 }
 
 static void reap(struct child *c)
@@ -111,7 +112,7 @@ static void follow_stop(struct child *c)
 static void update(struct child *c)
 {
     struct job_state *s = c->state;
-    if (c->is_unguarded)
+    if (c->is_killing)
         child_stop(c, SIGKILL);
     bool is_left = !s->is_empty && (c->guard != 0 || descendants_are_left(&c->descendants));
     /* A guard that was killed may have reaped the command without recording its status. */
@@ -146,10 +147,9 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     (void)status; /* The reads report any error. */
     (void)events;
     forward_read_signals(c);
-    if (c->pid != 0) {
+    if (c->pid != 0)
         read_guard(c);
-        reap(c);
-    }
+    reap(c); /* Process 1 also adopts orphans while it waits for the locks. */
     if (c->pid != 0 && !c->over)
         update(c);
     uv_stop(c->loop);
@@ -196,6 +196,7 @@ int child_init(struct child *c,
     if (rc == 0) {
         (void)uv_timer_init(loop, &c->merge); /* Cannot fail. */
         c->merge.data = c;
+        reap(c); /* No SIGCHLD is pending for a child that has already exited. */
     }
     return rc;
 }
@@ -297,7 +298,8 @@ static void witness_send(int fd, struct signal_note note)
  * The reply to a request follows the notes of all signals that arrived before the request. */
 static _Noreturn void witness_run(int link_fd)
 {
-    int signal_fd = helper_begin("run-witness", link_fd);
+    helper_rename("run-witness");
+    int signal_fd = helper_begin(link_fd);
     struct pollfd fds[] = {{.fd = link_fd, .events = POLLIN}, {.fd = signal_fd, .events = POLLIN}};
     for (;;) {
         struct signalfd_siginfo info;
@@ -373,7 +375,15 @@ void child_begin_grace(struct child *c)
     c->state->command_only = false;
 }
 
-void child_stop(const struct child *c, int number)
+void child_stop(struct child *c, int number)
 {
-    descendants_stop(&c->descendants, number, c->state->has_ended || c->ended ? 0 : c->pid, true);
+    pid_t command = c->state->has_ended || c->ended ? 0 : c->pid;
+    c->is_killing |= number == SIGKILL;
+    if (job_signals_all(c->state, number)) {
+        descendants_stop(&c->descendants, number, command, true);
+    } else if (command != 0) {
+        (void)kill(command, number);
+        if (c->state->stop_signal != 0)
+            (void)kill(command, SIGCONT); /* A stopped process cannot handle the signal. */
+    }
 }

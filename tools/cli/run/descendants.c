@@ -2,16 +2,19 @@
  *
  * The guard (guard.h) is a subreaper, so every orphaned descendant becomes its child, even after a
  * double fork or setsid().  All descendants have therefore exited once it has no children, and until
- * then /proc shows them as a tree below it.  If the guard dies, `run` takes its place. */
+ * then /proc shows them as a tree below it.  If the guard dies, `run` takes its place.
+ *
+ * No call here may wait for a file system of the job, whose server can hang.  That excludes following
+ * /proc/PID/exe, and reading /proc/PID/stat, which waits while an exec closes its files. */
 #include "tools/cli/run/run.h"
 
 #include "raftstore/base/proc.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -25,7 +28,7 @@ struct process {
     pid_t pid;
     pid_t parent;
     pid_t group;
-    char state; /* State letter as in ps(1); 'T' = stopped. */
+    char state; /* State letter as in ps(1); 'T' = stopped; '\0' if hidepid= hides the process. */
     char name[PROC_NAME_BYTES];
 };
 
@@ -38,16 +41,17 @@ struct processes {
 /* ---- Reading /proc --------------------------------------------------------------------------- */
 
 /* Return: 0, or a negative errno. */
-static int read_process(pid_t pid, struct process *ret)
+static int read_process(pid_t pid, pid_t parent, struct process *ret)
 {
-    char text[PROC_STAT_BYTES];
-    ssize_t n = proc_read((uint32_t)pid, "stat", text, sizeof text);
-    *ret = (struct process){.pid = pid,
-                            .parent = (pid_t)proc_stat_number(text, PROC_STAT_PARENT),
-                            .group = (pid_t)proc_stat_number(text, PROC_STAT_GROUP),
-                            .state = proc_stat_field(text, PROC_STAT_STATE)[0]};
-    proc_stat_name(text, ret->name);
-    return n < 0 ? (int)n : 0;
+    char text[256];
+    ssize_t n = proc_read((uint32_t)pid, "status", text, sizeof text);
+    if (n < 0 && !process_is_absent((int)-n))
+        return (int)n;
+    *ret = (struct process){pid, parent, getpgid(pid), proc_value(text, "State")[0], "hidden"};
+    if (ret->group < 0 && errno == ESRCH)
+        return -ESRCH;
+    (void)sscanf(text, "Name:\t%16[^\n]", ret->name);
+    return 0;
 }
 
 static int by_pid(const void *a, const void *b)
@@ -131,19 +135,21 @@ enum selection {
 /* Append the children of `parent` that are not in `seen`, which may be NULL. */
 static void add_children(const struct descendants *d,
                          enum selection selection,
-                         pid_t parent,
+                         struct process parent,
                          const struct id_list *seen,
                          struct processes *out)
 {
     struct id_list children = {0};
-    out->incomplete |= !process_list_children((uint32_t)parent, SIZE_MAX, &children);
+    out->incomplete |= parent.state == '\0'
+                           ? !process_search_children((uint32_t)parent.pid, &children)
+                           : !process_list_children((uint32_t)parent.pid, SIZE_MAX, &children);
     for (size_t i = 0; i < children.n; i++) {
         pid_t pid = (pid_t)children.ids[i];
         if (pids_have(&d->inherited, pid) || (seen != NULL && id_list_has(seen, children.ids[i])) ||
             (selection == SELECT_UNSIGNALED && pids_have(&d->signaled, pid)))
             continue;
         ARRAY_RESERVE(out->list, out->n, out->n_alloc);
-        int r = read_process(pid, &out->list[out->n]);
+        int r = read_process(pid, parent.pid, &out->list[out->n]);
         out->incomplete |= r < 0 && !process_is_absent(-r);
         out->n += r == 0;
     }
@@ -152,11 +158,10 @@ static void add_children(const struct descendants *d,
 
 static bool is_run(pid_t pid)
 {
-    char name[64];
-    struct stat own, other;
-    (void)snprintf(name, sizeof name, "/proc/%ld/exe", (long)pid);
-    return stat("/proc/self/exe", &own) == 0 && stat(name, &other) == 0 &&
-           own.st_dev == other.st_dev && own.st_ino == other.st_ino;
+    char own[PATH_MAX], other[PATH_MAX];
+    bool is_in_exec = proc_memory((uint32_t)pid).text == 0; /* Reading the link could then wait. */
+    return !is_in_exec && proc_read_link(0, "exe", own, sizeof own) > 0 &&
+           proc_read_link((uint32_t)pid, "exe", other, sizeof other) > 0 && strcmp(own, other) == 0;
 }
 
 /* List the descendants, parents before children.  Signals must be sent in this order, because a
@@ -166,15 +171,16 @@ static struct processes list_tree(const struct descendants *d, enum selection se
     int status = proc_check_namespace();
     struct processes tree = {.incomplete = status < 0 && status != -ESRCH};
     struct id_list seen = {0};
+    struct process root = {.pid = d->guard != 0 ? d->guard : getpid(), .state = 'S'};
     /* The root adopts the children of a process that exits during the walk, so it is read again. */
     for (unsigned pass = 0; status == 0 && pass < PASSES_MAX; pass++) {
-        add_children(d, selection, d->guard != 0 ? d->guard : getpid(), &seen, &tree);
+        add_children(d, selection, root, &seen, &tree);
         if (tree.n == seen.n)
             break;
         for (size_t i = seen.n; i < tree.n; i++) {
             id_list_add(&seen, (uint32_t)tree.list[i].pid);
             if (selection == SELECT_ALL || !is_run(tree.list[i].pid))
-                add_children(d, selection, tree.list[i].pid, NULL, &tree);
+                add_children(d, selection, tree.list[i], NULL, &tree);
         }
     }
     free(seen.ids);
@@ -192,8 +198,8 @@ static struct processes list_tree_retrying(const struct descendants *d, enum sel
         tree = list_tree(d, selection);
     }
     if (tree.incomplete)
-        (void)cli_fail(0, "cannot read /proc, so descendants of the command may miss a signal; "
-                          "check the memory and descriptor limits");
+        run_report("cannot read /proc, so descendants of the command may miss a signal; "
+                   "check the memory and descriptor limits");
     return tree;
 }
 
@@ -207,7 +213,7 @@ static bool have_children(void)
 
 void descendants_init_guard(struct descendants *d)
 {
-    *d = (struct descendants){.children_fd = -1};
+    *d = (struct descendants){.is_guard = true, .children_fd = -1};
     proc_reserve();
 }
 
@@ -272,11 +278,11 @@ char *descendants_text(const struct descendants *d)
 void descendants_begin_signal(struct descendants *d, pid_t group)
 {
     d->signaled.n = 0;
-    if (group == -1)
+    if (group == GROUP_NONE)
         return;
     struct processes tree = list_tree_retrying(d, SELECT_DIRECT);
     for (size_t i = 0; i < tree.n; i++)
-        if (tree.list[i].group == group)
+        if (group == GROUP_ALL || tree.list[i].group == group)
             pids_add(&d->signaled, tree.list[i].pid);
     free(tree.list);
 }
@@ -304,7 +310,7 @@ void descendants_stop(const struct descendants *d, int number, pid_t command, bo
         (void)kill(command, number); /* Do not wait for the /proc scan. */
     for (unsigned i = 0; is_new && i < (is_final ? PASSES_MAX : 1); i++) {
         /* The guard must not sleep past the end of the grace period. */
-        struct processes now = (d->children_fd >= 0 ? list_tree : list_tree_retrying)(
+        struct processes now = (d->is_guard ? list_tree : list_tree_retrying)(
             d, is_final ? SELECT_ALL : SELECT_DIRECT);
         if (command != 0 && !is_final)
             (void)kill(command, number);
@@ -315,7 +321,7 @@ void descendants_stop(const struct descendants *d, int number, pid_t command, bo
                 continue;
             if (p->pid != command)
                 (void)kill(p->pid, number);
-            if (p->state == 'T' && continues && !is_final)
+            if ((p->state == 'T' || p->state == '\0') && continues && !is_final)
                 (void)kill(p->pid, SIGCONT); /* A stopped process cannot handle the signal. */
             is_new = true;
         }
@@ -325,6 +331,12 @@ void descendants_stop(const struct descendants *d, int number, pid_t command, bo
             qsort(signaled.list, signaled.n, sizeof *signaled.list, by_pid);
     }
     free(signaled.list);
+}
+
+bool descendants_are_visible(void)
+{
+    int status = proc_check_namespace();
+    return !process_is_absent(-status);
 }
 
 /* Only kill(2) counts as evidence.  /proc fails alike for a hidden process and at a memory limit, where

@@ -11,12 +11,22 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* timeout(1) and systemd signal this process, and then its group or unit.  A termination signal waits
- * this long for such a second one, with which it would merge in the bare command. */
+/* timeout(1) and systemd signal this process, and then its group or unit.  PM2 signals each process of
+ * the tree.  A signal waits this long for such copies, of which the bare command would get one. */
 #define MERGE_MS        50u
+#define COPIES_MS       1000u /* A helper that lacks CPU time can report its copy this late. */
 #define WITNESS_POLL_MS 20
 #define WITNESS_POLLS   50u
 #define BATCH_MAX       64u
+
+/* Values of held_signal.receivers. */
+enum {
+    TO_RUN = 1 << CHILD_SIGNALS,
+    TO_GUARD = 1 << CHILD_GUARD,
+    TO_WITNESS = 1 << CHILD_WITNESS,
+    TO_GROUP = TO_RUN | TO_WITNESS,
+    TO_TREE = TO_GROUP | TO_GUARD,
+};
 
 /* Signals that arrived together. */
 struct batch {
@@ -30,22 +40,34 @@ static bool is_termination(int number)
     return number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT;
 }
 
+/* Return true for the signals with which a manager stops or reloads a job. */
+static bool is_merged(int number)
+{
+    return is_termination(number) || number == SIGUSR1 || number == SIGUSR2;
+}
+
 static bool ends_descendants(const struct child *c, int number)
 {
-    return is_termination(number) && !c->state->command_only && !sigismember(&c->ignored, number);
+    return is_termination(number) && !c->state->command_only && !c->state->is_service &&
+           !sigismember(&c->ignored, number);
 }
 
 /* A command that has received a signal with the group, or has sent it, decides what happens:
  * descendants outside the group get it only if it terminates the command. */
-static void deliver(struct child *c, int number, uint32_t sender, bool is_of_group)
+static void deliver(struct child *c, int number, uint32_t sender, unsigned receivers)
 {
     pid_t command = c->state->has_ended || c->ended ? 0 : c->pid;
     pid_t group = command != 0 ? getpgid(command) : 0;
-    bool is_from_command = command != 0 && sender == (uint32_t)command;
-    bool has_it = is_from_command || (command != 0 && is_of_group && group == getpgrp());
+    bool is_of_tree = receivers == TO_TREE, is_of_group = receivers == TO_GROUP;
+    /* `kill 1` asks a container to stop, which includes the sender. */
+    bool is_from_command = command != 0 && sender == (uint32_t)command && getpid() != 1;
+    bool has_it =
+        is_of_tree || is_from_command || (command != 0 && is_of_group && group == getpgrp());
     if (ends_descendants(c, number)) {
         c->ending = number;
-        descendants_begin_signal(&c->descendants, is_of_group || is_from_command ? getpgrp() : -1);
+        descendants_begin_signal(&c->descendants, is_of_tree                       ? GROUP_ALL
+                                                  : is_of_group || is_from_command ? getpgrp()
+                                                                                   : GROUP_NONE);
         if (!has_it)
             descendants_signal(&c->descendants, number, command);
     } else if (command != 0 && !has_it) {
@@ -54,30 +76,45 @@ static void deliver(struct child *c, int number, uint32_t sender, bool is_of_gro
     }
 }
 
+static void deliver_held(struct child *c, int number)
+{
+    struct held_signal *held = &c->held[number];
+    if (held->is_held && !c->over)
+        deliver(c, number, held->sender, held->receivers);
+    held->is_held = false;
+}
+
+static void read_signals(struct child *c, bool asks);
+
 static void on_merge_end(uv_timer_t *timer)
 {
     struct child *c = timer->data;
-    forward_read_signals(c);
-    for (int number = 1; number <= SIGTERM; number++) {
-        struct held_signal held = c->held[number];
-        c->held[number].is_held = false;
-        if (held.is_held && !c->over)
-            deliver(c, number, held.sender, false);
-    }
+    read_signals(c, true);
+    for (int number = 1; number <= SIGTERM; number++)
+        deliver_held(c, number);
 }
 
-/* Handle a signal to this process alone, or one to the guard. */
-static void hold(struct child *c, int number, uint32_t sender, bool is_from_guard)
+/* Record a copy of a signal.  Another sender, or a second copy for one process, begins a new signal. */
+static void add_copy(struct child *c, struct signal_note s, unsigned receivers)
 {
-    struct held_signal *held = &c->held[number];
-    if (held->is_held && held->sender == sender && (is_from_guard || held->is_from_guard)) {
-        held->is_from_guard = true; /* The sender has signaled every process of the program. */
-        return;
+    struct held_signal *held = &c->held[s.number];
+    /* The witness's copy has been recorded, and timeout(1) has already sent one to this process. */
+    bool is_repeated = receivers != TO_GROUP && (held->receivers & receivers) != 0;
+    if (is_repeated || held->sender != s.sender || uv_now(c->loop) - held->seen_ms > COPIES_MS) {
+        deliver_held(c, s.number);
+        *held = (struct held_signal){.sender = s.sender};
     }
-    if (held->is_held)
-        deliver(c, number, held->sender, false);
-    *held = (struct held_signal){true, is_from_guard, sender};
-    if (!uv_is_active((uv_handle_t *)&c->merge))
+    held->receivers |= receivers;
+    held->seen_ms = uv_now(c->loop);
+}
+
+static void hold(struct child *c, struct signal_note s, unsigned receivers)
+{
+    add_copy(c, s, receivers);
+    c->held[s.number].is_held = true;
+    if (receivers == TO_GROUP && getpgid(c->pid) == getpgrp()) /* No copy can change the result. */
+        deliver_held(c, s.number);
+    else if (!uv_is_active((uv_handle_t *)&c->merge))
         (void)uv_timer_start(&c->merge, on_merge_end, MERGE_MS, 0); /* Cannot fail. */
 }
 
@@ -88,7 +125,7 @@ static bool is_fatal(int number)
            number != SIGWINCH && number != SIGPIPE;
 }
 
-static void on_signal(struct child *c, struct signal_note s, bool is_of_group, bool is_from_guard)
+static void on_signal(struct child *c, struct signal_note s, unsigned receivers)
 {
     bool is_ignored = sigismember(&c->ignored, s.number);
     if (s.number == SIGCONT)
@@ -103,19 +140,23 @@ static void on_signal(struct child *c, struct signal_note s, bool is_of_group, b
         if (!c->in_grace && !is_ignored)
             (void)raise(SIGSTOP);
     } else if (c->pid == 0 || c->over) {
-        if (is_fatal(s.number) && !is_ignored)
+        bool is_reload =
+            c->state->is_service && s.number == SIGHUP; /* A standby keeps its place. */
+        if (is_fatal(s.number) && !is_ignored && !is_reload)
             c->callbacks.on_signal(c->callbacks.arg, s);
-    } else if (is_termination(s.number) && !is_of_group) {
-        hold(c, s.number, s.sender, is_from_guard);
+    } else if (is_merged(s.number)) {
+        hold(c, s, receivers);
     } else {
-        deliver(c, s.number, s.sender, is_of_group);
+        deliver(c, s.number, s.sender, receivers);
     }
 }
 
 void forward_from_guard(struct child *c, struct signal_note note)
 {
-    if (note.sender != 1) /* Process 1 signals all processes of a unit or a host. */
-        on_signal(c, note, false, true);
+    if (note.sender != 1)
+        on_signal(c, note, TO_GUARD);
+    else if (is_merged(note.number)) /* Process 1 signals all processes of a unit or a host. */
+        add_copy(c, note, TO_GUARD);
 }
 
 static void close_witness(struct child *c)
@@ -142,12 +183,8 @@ static void ask_witness(struct child *c, struct batch *b)
             return;
         } else if (note.number != 0 && note.sender != (uint32_t)getpid()) {
             (void)sigaddset(&b->of_group, note.number);
-            struct held_signal *held = is_termination(note.number) ? &c->held[note.number] : NULL;
-            if (held == NULL || !held->is_held || held->is_from_guard ||
-                held->sender != note.sender)
-                continue;
-            held->is_held = false;
-            deliver(c, note.number, note.sender, true);
+            if (is_merged(note.number))
+                add_copy(c, note, TO_WITNESS);
         }
     }
 }
@@ -162,11 +199,12 @@ static bool read_own(const struct child *c, struct batch *b)
     return is_found;
 }
 
-void forward_read_signals(struct child *c)
+/* @asks: query the witness even if no signal is pending. */
+static void read_signals(struct child *c, bool asks)
 {
     struct batch b = {.of_group = c->unread_of_group};
     char byte;
-    bool asks = read_own(c, &b);
+    asks |= read_own(c, &b);
     asks = c->has_witness &&
            (asks || recv(c->fds[CHILD_WITNESS], &byte, 1, MSG_DONTWAIT | MSG_PEEK) >= 0);
     while (asks && c->has_witness) {
@@ -183,6 +221,11 @@ void forward_read_signals(struct child *c)
     (void)sigandset(&c->unread_of_group, &b.of_group, &unread);
     for (unsigned i = 0; i < b.n_own; i++) {
         struct signal_note s = {(int)b.own[i].ssi_signo, b.own[i].ssi_pid};
-        on_signal(c, s, sigismember(&b.of_group, s.number), false);
+        on_signal(c, s, sigismember(&b.of_group, s.number) ? TO_GROUP : TO_RUN);
     }
+}
+
+void forward_read_signals(struct child *c)
+{
+    read_signals(c, false);
 }

@@ -32,6 +32,9 @@ struct guard {
     uint64_t now_ns;
     uint64_t resident_ns;                /* When to lock memory; 0 afterwards. */
     uint64_t kill_scan_ns, keep_scan_ns; /* When the next scans may start. */
+    uint64_t rest_kill_ns; /* When a service's descendants are killed; 0 while its command runs. */
+    pid_t mlock_probe;     /* See become_resident(); 0 if there is none. */
+    bool may_mlock;
     uint64_t wake_ns;
 };
 
@@ -67,6 +70,10 @@ static void reap(struct guard *g)
     int status;
     pid_t pid;
     while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED | WCONTINUED)) > 0) {
+        if (pid == g->mlock_probe) {
+            g->mlock_probe = 0;
+            g->may_mlock = status == 0;
+        }
         g->state->fatal_signals |= child_fatal_signal_bit(status);
         if (pid == g->command)
             on_command_changed(g, status);
@@ -97,6 +104,32 @@ static void continue_run(struct guard *g)
     (void)is_due(g, g->now_ns + TICK_NS);
 }
 
+static void kill_job(struct guard *g)
+{
+    descendants_kill_children(&g->descendants);
+    if (g->kill_scan_ns <= g->now_ns) {
+        descendants_stop(&g->descendants, SIGKILL, g->command, false);
+        g->kill_scan_ns = g->now_ns + SCAN_NS;
+    }
+    (void)is_due(g, g->kill_scan_ns);
+}
+
+/* End what the command of a service has left behind. */
+static void end_rest(struct guard *g)
+{
+    struct job_state *s = g->state;
+    if (!s->is_service || !s->has_ended)
+        return;
+    if (g->rest_kill_ns == 0) {
+        g->rest_kill_ns = g->now_ns + s->grace_ms * NS_PER_MS;
+        descendants_stop(&g->descendants, SIGTERM, 0, true);
+    }
+    if (is_due(g, g->rest_kill_ns)) {
+        s->has_killed_rest = true;
+        kill_job(g);
+    }
+}
+
 static void end_job(struct guard *g)
 {
     struct job_state *s = g->state;
@@ -104,18 +137,16 @@ static void end_job(struct guard *g)
     if (g->is_orphaned || is_due(g, s->kill_boot_ns)) {
         s->command_only = false;
         g->is_in_charge |= !atomic_exchange(&s->is_lost, true);
-        descendants_kill_children(&g->descendants);
-        if (g->kill_scan_ns <= g->now_ns) {
-            descendants_stop(&g->descendants, SIGKILL, g->command, false);
-            g->kill_scan_ns = g->now_ns + SCAN_NS;
-        }
-        (void)is_due(g, g->kill_scan_ns);
+        kill_job(g);
     } else if (signal_ns != 0 && is_due(g, signal_ns + LOSS_DELAY_NS) &&
                !atomic_exchange(&s->is_lost, true)) {
         g->is_in_charge = true;
         s->command_only = s->command_only && s->kill_boot_ns == 0;
         notify(g, (struct signal_note){0});
-        descendants_stop(&g->descendants, g->config->loss_signal, g->command, false);
+        if (job_signals_all(s, g->config->loss_signal))
+            descendants_stop(&g->descendants, g->config->loss_signal, g->command, false);
+        else if (g->command != 0)
+            (void)kill(g->command, g->config->loss_signal);
     }
 }
 
@@ -175,7 +206,7 @@ static int lock_object(struct dl_phdr_info *object, size_t size, void *arg)
     const char *name = object->dlpi_name;
     (void)size;
     (void)arg;
-    if (name[0] != '\0' && strstr(name, "/libc.") == NULL && strstr(name, "/ld-") == NULL)
+    if (name[0] != '\0' && strstr(name, "/libc.") == NULL && object->dlpi_addr != _r_debug.r_ldbase)
         return 0;
     for (unsigned i = 0; i < object->dlpi_phnum; i++) {
         const ElfW(Phdr) *segment = &object->dlpi_phdr[i];
@@ -206,13 +237,34 @@ __attribute__((noinline)) static void resident_lock_memory(const void *shared, s
     (void)dl_iterate_phdr(lock_object, NULL);
 }
 
+/* A system call filter can kill a process for calling mlock(2), so a child tries it first. */
+static void become_resident(struct guard *g)
+{
+    if (is_due(g, g->resident_ns)) {
+        g->resident_ns = 0;
+        descendants_open_children(&g->descendants);
+        g->may_mlock = prctl(PR_GET_SECCOMP) <= 0;
+        pid_t pid = g->may_mlock ? -1 : fork();
+        if (pid == 0) {
+            (void)prctl(PR_SET_DUMPABLE, 0);
+            (void)mlock(g->state, sizeof *g->state);
+            _exit(0);
+        }
+        g->mlock_probe = pid > 0 ? pid : 0;
+    }
+    if (g->may_mlock)
+        resident_lock_memory(g->state, sizeof *g->state);
+    g->may_mlock = false;
+}
+
 void guard_run(const struct guard_config *config)
 {
     struct guard g = {.config = config, .state = config->state, .run = getppid()};
     g.state->command = g.command = start_command(config);
-    (void)setsid(); /* Fails only for the leader of a group. */
+    (void)setsid();                   /* Fails only for the leader of a group. */
+    helper_rename(PROCESS_RUN_GUARD); /* A mount must recognize it when the command starts. */
     notify(&g, (struct signal_note){0});
-    int signal_fd = helper_begin("run-guard", config->link_fd);
+    int signal_fd = helper_begin(config->link_fd);
     int timer_fd = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC);
     descendants_init_guard(&g.descendants);
     g.resident_ns = clock_boot_ns(clock_system()) + RESIDENT_NS;
@@ -225,13 +277,10 @@ void guard_run(const struct guard_config *config)
         bool is_over = g.state->is_empty || (g.state->has_ended && g.state->command_only);
         if (is_over && (!g.state->is_following || g.is_in_charge || g.is_orphaned))
             _exit(0);
-        if (is_due(&g, g.resident_ns)) {
-            g.resident_ns = 0;
-            descendants_open_children(&g.descendants);
-            resident_lock_memory(g.state, sizeof *g.state);
-        }
+        become_resident(&g);
         if (!is_over) {
             end_job(&g);
+            end_rest(&g);
             keep_locks(&g);
         }
         wait_for_event(&g, signal_fd, timer_fd);

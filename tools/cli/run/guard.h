@@ -15,6 +15,7 @@
 #ifndef HOLDFAST_TOOLS_CLI_RUN_GUARD_H
 #define HOLDFAST_TOOLS_CLI_RUN_GUARD_H
 
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -28,6 +29,10 @@ struct job_deadlines {
 };
 
 struct job_state {
+    /* Constant once the guard exists. */
+    bool is_service;   /* The guard ends the descendants when the command exits. */
+    uint64_t grace_ms; /* Between its SIGTERM and its SIGKILL. */
+
     /* Written by `run`. */
     _Atomic uint64_t late_boot_ns, signal_boot_ns, kill_boot_ns;
     atomic_bool command_only; /* The job ends with the command. */
@@ -39,14 +44,22 @@ struct job_state {
     atomic_uint n_stops;
     atomic_int status; /* The command's wait status, once `has_ended` is set. */
     atomic_bool has_ended;
-    atomic_bool is_empty;   /* All descendants have exited. */
-    atomic_bool is_keeping; /* The guard renews the locks. */
+    atomic_bool is_empty;        /* All descendants have exited. */
+    atomic_bool has_killed_rest; /* Descendants of a service have outlasted the grace period. */
+    atomic_bool is_keeping;      /* The guard renews the locks. */
 
     /* Written by both. */
     atomic_bool is_lost; /* The process that sets this sends the signal for lost locks. */
     _Atomic uint64_t
         fatal_signals; /* Bit N - 1: a process has been reaped with the code 128 + N. */
 };
+
+/* Return whether a signal that stops the job also goes to the descendants.  A service stops its own
+ * workers, if it can handle the signal. */
+static inline bool job_signals_all(const struct job_state *s, int number)
+{
+    return !s->is_service || number == SIGKILL || number == SIGSTOP;
+}
 
 /* A message from the guard or the witness, on a SOCK_SEQPACKET socket. */
 struct signal_note {
@@ -71,11 +84,13 @@ _Noreturn void guard_run(const struct guard_config *config);
 
 /* ---- helper.c: what the guard and the witness have in common ---- */
 
-/* Record the command line's memory, for helper_begin().  Call this before `argv` is permuted. */
+/* Record the command line's memory, for helper_rename().  Call this before `argv` is permuted. */
 void helper_set_command_line(int argc, char **argv);
 
-/* Rename the process, so that `pkill holdfast` means `run` alone, and close all descriptors above 2
- * except `link_fd`.  Return: a non-blocking signalfd for all signals, or -1. */
-int helper_begin(const char *name, int link_fd);
+/* Rename the process, so that `pkill holdfast` means `run` alone. */
+void helper_rename(const char *name);
+
+/* Close all descriptors above 2 except `link_fd`.  Return: a non-blocking signalfd for all signals, or -1. */
+int helper_begin(int link_fd);
 
 #endif

@@ -22,6 +22,19 @@ void helper_set_command_line(int argc, char **argv)
         line_bytes += strlen(argv[i]) + 1;
 }
 
+/* With the tarball, the dynamic loader's own arguments surround argv[0]. */
+static void include_loader_arguments(void)
+{
+    char text[PROC_STAT_BYTES];
+    (void)proc_read(0, "stat", text, sizeof text);
+    uintptr_t start = proc_stat_number(text, PROC_STAT_ARGUMENTS_START),
+              end = proc_stat_number(text, PROC_STAT_ARGUMENTS_END), known = (uintptr_t)line;
+    if (start != 0 && start <= known && known < end) {
+        line -= known - start;
+        line_bytes = end - start;
+    }
+}
+
 static void close_between(unsigned first, unsigned last)
 {
     if (first > last || syscall(SYS_close_range, first, last, 0) == 0)
@@ -30,14 +43,19 @@ static void close_between(unsigned first, unsigned last)
         (void)close((int)fd);
 }
 
-int helper_begin(const char *name, int link_fd)
+void helper_rename(const char *name)
 {
-    sigset_t all;
     (void)prctl(PR_SET_NAME, name);
+    include_loader_arguments();
     if (line_bytes > 0) {
         memset(line, 0, line_bytes);
         (void)snprintf(line, line_bytes, "%s", name);
     }
+}
+
+int helper_begin(int link_fd)
+{
+    sigset_t all;
     proc_unreserve();
     close_between(STDERR_FILENO + 1, (unsigned)link_fd - 1);
     close_between((unsigned)link_fd + 1, ~0u);

@@ -131,7 +131,7 @@ static void on_lost(void *arg, struct client_lease *lease, uint32_t reason)
 {
     struct run_hold *h = arg;
     (void)lease;
-    run_lose(h->run, reason == LOCK_EXPIRED ? run_lost_silence(h->run) : run_lost_unknown);
+    run_lose(h->run, reason == LOCK_EXPIRED ? run_lost_silence : run_lost_unknown);
 }
 
 static void on_kept(void *arg, const struct client_result *result)

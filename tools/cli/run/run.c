@@ -36,6 +36,24 @@ static int loss_signal(const struct run *r)
     return r->opt->loss_signal != 0 ? r->opt->loss_signal : SIGTERM;
 }
 
+/* Report an event, and which processes child_stop() has signaled for it. */
+static void report_signal(const struct run *r, const char *event, int number)
+{
+    const char *known = sigabbrev_np(number);
+    AUTO_FREE char *name =
+        known != NULL ? xasprintf("SIG%s", known) : xasprintf("signal %d", number);
+    if (!r->child.ended)
+        run_report("%s; %s sent to %s", event, name, r->command[0]);
+    else if (!descendants_are_visible())
+        run_report(
+            "%s; the descendants of %s cannot be signaled without /proc, so stop them yourself",
+            event, r->command[0]);
+    else if (job_signals_all(r->child.state, number))
+        run_report("%s; %s sent to the descendants of %s", event, name, r->command[0]);
+    else
+        run_report("%s; the descendants of %s are already being stopped", event, r->command[0]);
+}
+
 static void on_late(uv_timer_t *timer);
 
 static void on_grace_end(struct boot_timer *timer)
@@ -45,8 +63,7 @@ static void on_grace_end(struct boot_timer *timer)
         return;
     child_stop(&r->child, SIGKILL);
     (void)uv_timer_start(&r->message_timer, on_late, LATE_MS, LATE_MS); /* Cannot fail. */
-    cli_report("the grace period has ended; SIGKILL sent to %s%s",
-               r->child.ended ? "the descendants of " : "", r->command[0]);
+    report_signal(r, "the grace period has ended", SIGKILL);
 }
 
 static void begin_grace(struct run *r)
@@ -72,11 +89,20 @@ static char *names_and_tokens(const struct run *r)
     return (char *)out.data;
 }
 
+const char run_lost_silence[] = "expired because the cluster did not respond in time";
+const char run_lost_unknown[] = "the cluster no longer has the lock";
+
+/* This function can wait for a file system, so it is called only after the job has been signaled. */
+static const char *explain_loss(const struct run *r, const char *why)
+{
+    if (why == run_lost_silence && r->cli->socket != NULL && access(r->cli->socket, F_OK) < 0 &&
+        errno == ENOENT)
+        return "expired after the file system was unmounted";
+    return why;
+}
+
 void run_lose(struct run *r, const char *why)
 {
-    int number = loss_signal(r);
-    const char *known = sigabbrev_np(number);
-    char name[32];
     if (!relies(r))
         return;
     r->lost = true;
@@ -86,25 +112,11 @@ void run_lose(struct run *r, const char *why)
     else
         (void)uv_timer_start(&r->message_timer, on_late, LATE_MS, LATE_MS); /* Cannot fail. */
     if (!is_signaled)
-        child_stop(&r->child, number);
-    char *names = names_and_tokens(r);
-    if (known != NULL)
-        (void)snprintf(name, sizeof name, "SIG%s", known);
-    else
-        (void)snprintf(name, sizeof name, "signal %d", number);
-    cli_report("%s: lock lost: %s; %s sent to %s%s", names, why, name,
-               r->child.ended ? "the descendants of " : "", r->command[0]);
-    free(names);
+        child_stop(&r->child, loss_signal(r));
+    AUTO_FREE char *names = names_and_tokens(r);
+    AUTO_FREE char *event = xasprintf("%s: lock lost: %s", names, explain_loss(r, why));
+    report_signal(r, event, loss_signal(r));
 }
-
-const char *run_lost_silence(const struct run *r)
-{
-    if (r->cli->socket != NULL && access(r->cli->socket, F_OK) < 0 && errno == ENOENT)
-        return "expired after the file system was unmounted";
-    return "expired because the cluster did not respond in time";
-}
-
-const char run_lost_unknown[] = "the cluster no longer has the lock";
 
 static void on_session(void *arg, enum client_session_event event)
 {
@@ -114,7 +126,7 @@ static void on_session(void *arg, enum client_session_event event)
     if (run_uses_leases(r)) /* Leases outlive the session. */
         return;
     if (event == CLIENT_SESSION_LOST)
-        run_lose(r, run_lost_silence(r));
+        run_lose(r, run_lost_silence);
     if (event == CLIENT_SESSION_ENDED)
         run_lose(r, client_session_ended_early(r->cli->client) ? "the cluster ended the session"
                                                                : "expired");
@@ -179,7 +191,7 @@ static void on_retry(uv_timer_t *timer)
 static void check_deadline(struct run *r)
 {
     if (!run_hold_is_live(r))
-        run_lose(r, run_lost_silence(r));
+        run_lose(r, run_lost_silence);
 }
 
 static void publish_deadlines(uv_prepare_t *handle)
@@ -211,12 +223,17 @@ static void on_limit(struct boot_timer *timer)
         return;
     r->is_overtime = true;
     child_begin_grace(&r->child);
-    child_stop(&r->child, kills ? SIGKILL : SIGTERM);
+    int number = kills ? SIGKILL : SIGTERM;
+    child_stop(&r->child, number);
     if (!kills)
         boot_timer_set(client_timers(r->cli->client), timer,
                        clock_boot_ns(clock_system()) + r->cli->grace_ms * NS_PER_MS);
-    cli_report("%s has exceeded --at-most %s; %s sent to it and its descendants", r->command[0],
-               text_of_duration(r->opt->at_most_ms, limit), kills ? "SIGKILL" : "SIGTERM");
+    AUTO_FREE char *event = xasprintf("%s has exceeded --at-most %s", r->command[0],
+                                      text_of_duration(r->opt->at_most_ms, limit));
+    if (descendants_are_visible() && job_signals_all(r->child.state, number))
+        run_report("%s; SIG%s sent to it and its descendants", event, sigabbrev_np(number));
+    else
+        report_signal(r, event, number);
 }
 
 /* ---- Signals --------------------------------------------------------------------------------- */
@@ -298,14 +315,13 @@ static void set_environment(const struct run *r)
     free(options);
 }
 
-/* Report the descendants that outlive the command.  The message is written without blocking, so
- * that it cannot delay the session's keepalives. */
+/* Report the descendants that outlive the command. */
 static void on_left(uv_timer_t *timer)
 {
     const struct run *r = timer->data;
     char *left = descendants_text(&r->child.descendants);
     if (left != NULL)
-        cli_report("%s has exited; the locks stay held for its descendants: %s", r->command[0],
+        run_report("%s has exited; the locks stay held for its descendants: %s", r->command[0],
                    left);
     free(left);
 }
@@ -319,7 +335,7 @@ static void on_late(uv_timer_t *timer)
         return; /* The command has received the signal and may take time to clean up. */
     char *left = descendants_text(&r->child.descendants);
     if (left != NULL)
-        (void)cli_fail(0, "the locks are lost; not waiting any longer for %s", left);
+        run_report("the locks are lost; not waiting any longer for %s", left);
     free(left);
     r->gave_up = true;
 }
@@ -355,6 +371,8 @@ static int run_it(struct run *r, bool *ret_ran)
     while (!r->child.over && !r->gave_up)
         (void)uv_run(&cli->loop, UV_RUN_ONCE);
     (void)uv_timer_stop(&r->message_timer);
+    if (r->child.state->has_killed_rest && !r->lost && descendants_are_visible())
+        report_signal(r, "the grace period has ended", SIGKILL);
     (void)uv_prepare_stop(&r->publish);
     boot_timer_stop(client_timers(cli->client), &r->grace);
     boot_timer_stop(client_timers(cli->client), &r->limit);
@@ -364,6 +382,11 @@ static int run_it(struct run *r, bool *ret_ran)
 static int hold_and_run_it(struct run *r)
 {
     bool ran;
+    if (!descendants_are_visible())
+        cli_report(
+            "warning: /proc is missing or shows another PID namespace, so the descendants of %s "
+            "would continue after a lost lock; mount /proc, as with 'unshare --mount-proc'",
+            r->command[0]);
     service_begin_wait(&r->service);
     int code = cli_connect(r->cli, true);
     if (code == EXIT_DONE)
@@ -374,8 +397,10 @@ static int hold_and_run_it(struct run *r)
     if (!r->held)
         return code;
     code = run_it(r, &ran);
-    if (r->child.is_unguarded) /* The command's `kill -9 $PPID` means this process. */
+    if (r->child.is_unguarded) { /* The command's `kill -9 $PPID` means this process. */
+        run_finish_reports();
         (void)raise(SIGKILL);
+    }
     r->result = LOCK_OUTCOME_EXITED + (uint32_t)code;
     if (code != 0 && r->child.was_told_to_stop && !r->is_overtime)
         r->result |= LOCK_OUTCOME_STOPPED;
@@ -384,7 +409,7 @@ static int hold_and_run_it(struct run *r)
     if (overslept || (ran && !r->lost && run_hold_was_taken(r))) {
         char *names = names_and_tokens(r);
         (void)cli_fail(0, "%s: lock lost before %s exited: %s", names, r->command[0],
-                       overslept ? run_lost_silence(r) : run_lost_unknown);
+                       explain_loss(r, overslept ? run_lost_silence : run_lost_unknown));
         free(names);
         r->lost = true;
     }
@@ -435,6 +460,8 @@ static int check_usage(const struct cli_options *options, int n, char **words)
         return cli_fail(EXIT_USAGE, "run takes 1 to %u paths", LOCK_PATHS_MAX);
     if (options->lock.shared && options->lock.limit != 0)
         return cli_fail(EXIT_USAGE, "--shared and --limit are mutually exclusive");
+    if (options->run.service && options->run.command_only)
+        return cli_fail(EXIT_USAGE, "--service and --command-only are mutually exclusive");
     if (options->run.tree && options->lock.limit != 0)
         return cli_fail(EXIT_USAGE, "--tree and --limit are mutually exclusive");
     if (options->run.pgoptions && (options->lock.shared || options->lock.limit != 0))
@@ -513,6 +540,8 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
         cli->open_with_acquire = true;
         cli->session_ttl_ms = r.lock->ttl_ms != 0 ? r.lock->ttl_ms : CLI_SESSION_TTL_MS;
         cli->grace_ms = r.opt->grace_given ? r.opt->grace_ms : CLI_RUN_GRACE_MS;
+        r.child.state->is_service = r.opt->service;
+        r.child.state->grace_ms = cli->grace_ms;
         cli->on_session = on_session;
         cli->on_event = on_event;
         cli->on_gap = on_gap;
@@ -526,6 +555,7 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
         run_hold_deinit(&r);
         cli_disconnect(cli); /* The client's callbacks use `r`, so close the client first. */
         child_deinit(&r.child);
+        run_finish_reports();
     }
     for (unsigned i = 0; i < r.n_words; i++)
         place_deinit(&r.places[i]);

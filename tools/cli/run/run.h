@@ -12,6 +12,7 @@
  *     nested.c         detects locks that an enclosing run already holds
  *     acquire.c        acquires all of the locks, or some of a pool
  *     wait_message.c   reports which holder the run is waiting for
+ *     report.c         prints messages without blocking
  *     hold.c           renews and releases the locks
  *     run.c            main flow, and handling of lost locks */
 #ifndef HOLDFAST_TOOLS_CLI_RUN_RUN_H
@@ -97,6 +98,13 @@ char *missing_mount_find(const char *name, const char *mount);
  * Return: a string that the caller frees. */
 char *pgoptions_new(const char *before, const struct place *places, const struct cli_grant *grant);
 
+/* ---- report.c -------------------------------------------------------------------------------- */
+
+/* Print a message without touching standard error in this thread.  Call it only after child_start(),
+ * and not in the guard. */
+void run_report(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void run_finish_reports(void); /* Wait until all messages have been printed. */
+
 /* ---- descendants.c --------------------------------------------------------------------------- */
 
 struct pids {
@@ -109,6 +117,7 @@ struct pids {
  * `> >(tee log)` in a shell. */
 struct descendants {
     pid_t guard;           /* 0: there is none, or this process is the guard. */
+    bool is_guard;         /* This process is the guard, which neither sleeps nor prints. */
     int children_fd;       /* See descendants_open_children(). */
     struct pids inherited; /* Children that existed before the command started. */
     struct pids signaled;  /* Processes that have received the latest termination signal. */
@@ -134,7 +143,8 @@ char *descendants_text(const struct descendants *d);
 
 /* Start tracking a new termination signal.
  *
- * @group: process group that has already received the signal; -1 = none. */
+ * @group: process group that has already received the signal, or one of these constants. */
+enum { GROUP_NONE = -1, GROUP_ALL = -2 };
 void descendants_begin_signal(struct descendants *d, pid_t group);
 
 /* Send a signal to the current descendants that have not yet received it.  Children of a process
@@ -148,6 +158,9 @@ void descendants_signal(struct descendants *d, int number, pid_t command);
  *
  * @continues: stopped processes also get SIGCONT. */
 void descendants_stop(const struct descendants *d, int number, pid_t command, bool continues);
+
+/* Return false if /proc is missing or shows another PID namespace, so that no descendant can be found. */
+bool descendants_are_visible(void);
 
 /* Return true if the job has a process that this one may not signal. */
 bool descendants_have_foreign(const struct descendants *d);
@@ -183,11 +196,12 @@ struct child_callbacks {
 
 enum child_channel { CHILD_SIGNALS, CHILD_GUARD, CHILD_WITNESS, CHILD_CHANNELS };
 
-/* A termination signal that is about to be forwarded. */
+/* The copies of one signal that a sender has sent to `run` and its helpers. */
 struct held_signal {
-    bool is_held;
-    bool is_from_guard;
+    bool is_held; /* The signal is about to be forwarded. */
     uint32_t sender;
+    unsigned receivers; /* A bit for each enum child_channel. */
+    uint64_t seen_ms;   /* Loop time of the latest copy. */
 };
 
 /* The command's process, and this process's signals, which are blocked and read from a signalfd. */
@@ -207,8 +221,9 @@ struct child {
     pid_t pid;               /* 0 until the command is started. */
     pid_t guard, witness;    /* 0 before the start and once reaped. */
     bool is_unguarded;       /* The guard was killed, so the job is killed too. */
-    int error_fd;            /* Carries the errno of a failed exec. */
-    unsigned n_stops;        /* The stops of the command that this process has followed. */
+    bool is_killing;  /* SIGKILL was sent, and is repeated for processes that appear later. */
+    int error_fd;     /* Carries the errno of a failed exec. */
+    unsigned n_stops; /* The stops of the command that this process has followed. */
     struct descendants descendants;
     bool ended; /* The command has exited. */
     bool over;  /* The command and, unless job_state.command_only, its descendants have exited. */
@@ -243,8 +258,8 @@ int child_exec_error(const struct child *c);
 /* Tell the guard when it must act.  Call this before child_start(), and after each change. */
 void child_set_deadlines(struct child *c, struct job_deadlines d);
 
-/* Signal the command and all its descendants after the locks were lost. */
-void child_stop(const struct child *c, int number);
+/* Signal the job after a loss or at its time limit; see job_signals_all(). */
+void child_stop(struct child *c, int number);
 
 /* Begin the grace period.  From now on this process waits for all descendants, also with
  * --command-only, and ignores job control stops so that it can send SIGKILL on time. */
@@ -364,8 +379,7 @@ char *run_names(const struct run *r);
 
 /* Handle the loss of the locks: signal the command if it is still running. */
 void run_lose(struct run *r, const char *why);
-/* Return the reason for run_lose() when the local deadline has passed. */
-const char *run_lost_silence(const struct run *r);
+extern const char run_lost_silence[]; /* Reason for run_lose(): the local deadline has passed. */
 extern const char run_lost_unknown[]; /* Reason for run_lose(): no event has reported why. */
 
 /* ---- arguments.c ----------------------------------------------------------------------------- */

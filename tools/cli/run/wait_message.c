@@ -41,6 +41,9 @@ static void print_waiting(const struct run *r, unsigned i, struct bytes held, co
         text_add(&text, buf_bytes(&who));
         buf_deinit(&who);
     }
+    if (r->cli->timeout_given &&
+        !r->lock->wait_given) /* In flock(1), that option limits the wait. */
+        buf_printf(&text, "; to limit this wait, use --wait instead of --timeout");
     cli_report("%s %.*s", r->wait_prefix, (int)text.size, (const char *)text.data);
     buf_deinit(&text);
 }
