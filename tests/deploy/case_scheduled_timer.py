@@ -1,24 +1,21 @@
 #!/usr/bin/python3
-"""docs/guides/run.md: its timer and service, and the settings in holdfast-run(1), under a real systemd."""
+"""docs/guides/run.md: its timer and service, and a unit with Type=notify, under a real systemd."""
 # seconds: 10
 # sanitized: no
 import os
-import re
 
 import pages
 from booted import Booted
 from cluster import check, equal, run_case, wait_for
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
 PAGE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "guides", "run.md")
-MAN_PAGE = os.path.join(E2E, "..", "..", "packaging", "man", "holdfast-run.1")
 REPORT = "#!/bin/sh\necho ran >>/root/ran\n"
 SLOW = "#!/bin/sh\ntrap 'echo told >>/root/ran; exit' TERM\necho begins >>/root/ran\nwhile :; do sleep 0.1; done\n"
 
 
 def main(t):
     with open(PAGE) as f:
-        files = [b for b in pages.blocks("docs/guides/run.md", f.read()) if b.file.startswith("/etc/systemd/")]
+        files = [b for b in pages.blocks("docs/guides/run.md", f.read()) if "/system/report." in b.file]
     equal(len(files), 2, "units on the page")
     # The mount's service is not enabled, so report.service has to start it.
     with Booted(t, before="mkdir -p /etc/holdfast/mounts; echo 'source local' >/etc/holdfast/mounts/locks.conf") as m:
@@ -37,11 +34,8 @@ def main(t):
         line = "systemd-run --wait --pipe -q -p DynamicUser=yes %s holdfast run /locks/dynamic -- echo ran"
         check("ReadWritePaths=/locks" in m.run(line % "", status=77).stderr, "no remedy for a read-only mount")
         equal(m.run(line % "-p ReadWritePaths=/locks").stdout, "ran\n", "with what it needs")
-        # A daemon, with the settings from the man page.
-        with open(MAN_PAGE) as f:
-            text = f.read().partition("\n.SS Services\n")[2].partition("\n.SS ")[0]
-        settings = re.findall(r"^\.B ([A-Z]\w+=\w+)$", text, re.M)
-        equal(len(settings), 4, f"settings on the page: {settings}")
+        # The settings that holdfast-run(1) of 0.7.0 prescribes for a daemon keep working.
+        settings = ["KillMode=mixed", "SuccessExitStatus=143", "Type=notify", "NotifyAccess=all"]
         m.run(f"systemd-run --unit daemon -p {' -p '.join(settings)} holdfast run /locks/daemon -- "
               "sh -c 'systemd-notify --ready; exec sleep 1000'")
         check("note=sh" in m.read("/locks/daemon"), "the daemon's lock when it is ready")

@@ -1,8 +1,10 @@
 #!/usr/bin/python3
-"""No signal, key or memory limit lets a job of holdfast run work without its lock, or reveals run to the job.
+"""No signal, key, memory limit or hung server lets a job of holdfast run work without its lock, or reveals run to it.
 
 The rows are JOBS, and the columns are events.  Both oracles are outside the product: the job's timestamps must precede
-those of the next holder, and the job must behave as it does without `holdfast run`."""
+those of the next holder, and the job must behave as it does without `holdfast run`.
+
+An argument names another `holdfast` program to test in place, such as that of an unpacked tarball."""
 # seconds: 45
 # sanitized: no
 import ast
@@ -24,7 +26,7 @@ from pathlib import Path
 
 from case_run import realtime
 from cluster import Skip, check, run_case, wait_for
-from run_command.terminal_job import HELPERS, Job, failures, read, send
+from run_command.terminal_job import HELPERS, Job, failures, read, send, status_of
 from seed import rng
 
 NOBODY = 65534
@@ -33,6 +35,7 @@ CATCHABLE = sorted(set(range(1, 32)) - {signal.SIGKILL, signal.SIGSTOP}) + [sign
 STOPS = (signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU)
 TERMINATIONS = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM)
 KEYS = {"Ctrl-C": (b"\x03", signal.SIGINT), "Ctrl-\\": (b"\x1c", signal.SIGQUIT), "Ctrl-Z": (b"\x1a", signal.SIGTSTP)}
+TREE_ORDERS = {"parents first": list, "children first": reversed}
 IS_SLOW = "HOLDFAST_TEST_SLOW" in os.environ  # An emulated kernel runs a sample of the table.
 TTL_S, GRACE_S = (6, 1) if IS_SLOW else (2, 0.5)
 
@@ -74,9 +77,9 @@ class Site:
     @classmethod
     def create(cls, t):
         cls.directory = Path(t.directory)
-        cls.program = shutil.copy(t.program("holdfast"), t.directory)
+        cls.program = t.arguments[0] if t.arguments else shutil.copy(t.program("holdfast"), t.directory)
         cls.directory.chmod(0o755)
-        cluster = t.cluster(1)
+        cls.cluster = cluster = t.cluster(1)
         cluster.start()
         cls.a, cls.b = (cluster.mount(name, options="session_ttl=10m,timeout=60s") for name in "ab")
         (cls.directory / "worker.py").write_text(WORKER)
@@ -87,13 +90,13 @@ class Site:
 class Cell(Job):
     """One job of JOBS, under `holdfast run` with these options, or bare if they are None."""
 
-    def __init__(self, row, mode, options, **more):
+    def __init__(self, row, mode, options, python=sys.executable, prefix="", **more):
         self.directory = Path(tempfile.mkdtemp(dir=Site.directory))
         self.directory.chmod(0o777)
         run, lock = f"{Site.program} run --timeout 60s {options or '--ttl 10m'}", Site.a.path(self.directory.name)
-        line = JOBS[row].format(worker=f"{sys.executable} -IS {Site.directory}/worker.py {self.directory} {mode}",
+        line = JOBS[row].format(worker=f"{python} -IS {Site.directory}/worker.py {self.directory} {mode}",
                                 directory=self.directory, run=run, lock=lock)
-        super().__init__(shlex.split(line if options is None else f"{run} {lock} -- {line}"),
+        super().__init__(shlex.split(line if options is None else f"{prefix} {run} {lock} -- {line}"),
                          user=NOBODY if row == "sudo" else 0, **more)
         self.worker = wait_for(lambda: self.log() or self.poll() is not None and [None])[0]
 
@@ -103,6 +106,9 @@ class Cell(Job):
     def cause(self, target, event):
         if target == "terminal":
             self.hang_up() if event == "hang-up" else self.type(KEYS[event][0])
+        elif target in TREE_ORDERS:
+            for pid in TREE_ORDERS[target](list(self.processes())):
+                send(pid, event)
         else:
             send({"run": self.pid, "group": -self.pid}.get(target) or self.helper(target), event)
 
@@ -113,8 +119,8 @@ def fill_memory(cgroup):
     wait_for(lambda: "under_oom 1" in read(cgroup / "memory.oom_control"))
 
 
-def job_never_works_beside_the_next_holder(row, target, event, cgroup=None):
-    cell = Cell(row, "works", f"--ttl {TTL_S}s --grace {int(GRACE_S * 1000)}ms", cgroup=cgroup)
+def job_never_works_beside_the_next_holder(row, target, event, cgroup=None, option=""):
+    cell = Cell(row, "works", f"{option} --ttl {TTL_S}s --grace {int(GRACE_S * 1000)}ms", cgroup=cgroup)
     granted_ns = []
 
     def take():
@@ -224,6 +230,62 @@ def each_signal_arrives_once(row, target):
         cell.kill()
 
 
+def signal_to_each_process_arrives_once(row, order):
+    cell = Cell(row, "handles", "--ttl 10m")
+    numbers = [*TERMINATIONS, signal.SIGUSR1, signal.SIGUSR2]
+    try:
+        realtime(os.getpid())  # A sender that pauses between two processes sends two signals.
+        for number in numbers:
+            cell.settle()
+            cell.cause(order, number)
+        cell.settle()
+        return None if cell.log()[1:] == numbers else f"received {cell.log()[1:]}"
+    finally:
+        cell.kill()
+
+
+def helpers_hide_the_command_line(row):
+    cell = Cell(row, "handles", "--ttl 10m")
+    try:
+        cell.settle()
+        lines = tuple(read(f"/proc/{cell.helper(name)}/cmdline").rstrip("\0") for name in HELPERS)
+        return None if lines == HELPERS else f"the helpers' command lines are {lines}"
+    finally:
+        cell.kill()
+
+
+def job_is_stopped_although_a_server_hangs(row, served, event):
+    """The job's program or run's standard error is on a file system whose server is stopped."""
+    export, shared = (Path(tempfile.mkdtemp(dir=Site.directory)) for _ in range(2))
+    python = Path(sys.executable).resolve()
+    (export / "python").touch()
+    subprocess.run(["mount", "--bind", python, export / "python"], check=True)
+    server = subprocess.Popen(["bindfs", "-f", "-o", "kernel_cache,attr_timeout=0", export, shared])
+    wait_for((shared / "python").exists)
+    (shared / "python").read_bytes()  # The worker must find all its pages in the cache.
+    options = {"at-most": "--ttl 10m --at-most 5s", "stop": f"--ttl {2 * TTL_S}s"}.get(event, "--ttl 10m")
+    how = {"python": f"env PYTHONHOME={sys.base_prefix} {shared}/python"} if served == "program" else {
+        "prefix": f"""sh -c 'exec "$@" 2>{shared}/errors' sh"""}
+    cell = Cell(row, "handles", options + " --grace 1s", **how)
+    try:
+        if cell.worker is None:  # On an overloaded machine, the time can be up before the event.
+            return None if cell.status in (79, 124) else f"the job did not start: {cell.status}"
+        server.send_signal(signal.SIGSTOP)
+        if event == "break":
+            name = cell.directory.name
+            Site.cluster.cli("break", name, "--token", str(Site.b.token(name)))
+        elif event != "at-most":
+            cell.cause("run", signal.SIGSTOP if event == "stop" else event)
+        if event == signal.SIGTERM:
+            wait_for("SIGTERM", 60, lambda: cell.log()[1:] == [event])
+        else:  # A killed process frees its memory, and then waits to close its files.
+            wait_for("SIGKILL", 60, lambda: "VmSize" not in status_of(cell.worker))
+    finally:
+        server.kill()
+        cell.kill()
+        subprocess.run(["umount", "--lazy", shared, export / "python"], check=True)
+
+
 def backlog_of_group_signals_arrives_once(row):
     """A run that gets no CPU time falls behind by more signals than it reads at a time."""
     cell = Cell(row, "handles", "--ttl 10m")
@@ -246,6 +308,7 @@ def exclusion_cells():
     random, targets = rng("run_signals"), ("run", "group", *HELPERS)
     return [*((row, target, number) for row in JOBS for target in targets
               for number in (signal.SIGKILL, signal.SIGSTOP)),
+            *((row, "run", number, None, "--service") for row in JOBS for number in (signal.SIGSTOP, signal.SIGTERM)),
             *((row, "terminal", key) for row in JOBS for key in ("Ctrl-C", "Ctrl-Z")),
             *((random.choice(list(JOBS)), target, number) for number in CATCHABLE
               for target in ("run", "group", random.choice(HELPERS)))]
@@ -290,8 +353,8 @@ def run_table(function, cells, n_processes):
 def main(t):
     t.need_root()
     t.need_fuse()
-    if not shutil.which("sudo"):
-        raise Skip("needs sudo; run tools/deps e2e")
+    if not shutil.which("sudo") or not shutil.which("bindfs"):
+        raise Skip("needs sudo and bindfs; run tools/deps e2e")
     if "HOLDFAST_TEST_HIDDEN" not in os.environ:
         raise Skip("needs its own mount and PID namespaces; use tests/cases")
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
@@ -300,6 +363,12 @@ def main(t):
     found += run_table(each_signal_arrives_once, [(row, target) for row in ("plain", "nested")
                                                   for target in ("run", "group")], 4)
     found += failures(backlog_of_group_signals_arrives_once, [("plain",), ("nested",)], 2)
+    found += failures(signal_to_each_process_arrives_once, [(row, order) for row in ("plain", "nested")
+                                                            for order in TREE_ORDERS], 4)
+    found += failures(helpers_hide_the_command_line, [("plain",)], 1)
+    found += run_table(job_is_stopped_although_a_server_hangs, [
+        (row, served, event) for row in ("plain", "script") for served in ("program", "standard error")
+        for event in ("at-most", "break", "stop", signal.SIGTERM)], 16)
     with memory_cells() as cells:
         found += run_table(job_never_works_beside_the_next_holder, cells + exclusion_cells(), 36)
     check(not found, "\n".join(["", *found]))
