@@ -8,7 +8,9 @@ import shlex
 from example_table import EVERY_EVENT, ROOT, SCRIPT, Example, blocks, only
 
 PAGES = ["README.md", *(path for path in sorted(ROOT.glob("docs/**/*.md")) if path.parent.name != "internals")]
-OPTIONS_WITH_VALUE = ("--wait", "--at-least", "--at-most", "--limit", "--count", "--grace", "--ttl", "--name")
+OPTIONS_WITH_VALUE = ("--wait", "--at-least", "--at-most", "--limit", "--count", "--grace", "--ttl")
+# The minimum hold time must outlast a check, and the others must pass during one.
+DURATIONS = {"--at-least": "10m", "--grace": "5s", "--wait": "$WAIT_S"}
 
 
 def run_row(arguments):
@@ -20,8 +22,7 @@ def run_row(arguments):
             n_locks += 1
     if "--any" in options:  # The pool has no spare lock, so a busy `job` blocks the command.
         n_locks = int(options.get("--count", 1))
-    if "--at-least" in options:  # A shorter time could pass during a check.
-        options["--at-least"] = "10m"
+    options |= {name: value for name, value in DURATIONS.items() if options.get(name, "0") != "0"}
     locks = ["./locks"] if "--tree" in options else [f"./locks/job{number or ''}" for number in range(n_locks)]
     code = " ".join(["exec holdfast run", *(f"{name} {value}" for name, value in options.items()), *locks, "-- ./work"])
     return {"code": code, "lock": ".holdfast" if "--tree" in options else "job", "waits": options.get("--wait") != "0",
