@@ -1,8 +1,10 @@
 #include "fs/core/owner_id.h"
 
 #include "raftstore/base/duration.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/base/random.h"
 
+#include <ctype.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -48,6 +50,26 @@ void owner_format(const struct owner_namer *n,
 {
     buf_printf(out, "%s/%s/%" PRIu32 ".%" PRIu64 "/%08" PRIx32 "-%" PRIu64, n->host, n->boot,
                process.pid, process.start, n->nonce, request);
+}
+
+void owner_add_container(struct buf *owner, const char *name)
+{
+    size_t n = strlen(name);
+    if (n == 0 || owner->size + 1 >= LOCK_OWNER_BYTES_MAX)
+        return;
+    buf_add(owner, "@", 1);
+    size_t room = LOCK_OWNER_BYTES_MAX - owner->size;
+    for (size_t i = 0; i < n; i++) {
+        if (n > room && i == room / 2) { /* The end of a pod's name is its unique part. */
+            buf_add(owner, "*", 1);
+            i += n - room;
+        } else {
+            buf_add(owner,
+                    isalnum((unsigned char)name[i]) || strchr(".-", name[i]) != NULL ? &name[i]
+                                                                                     : "_",
+                    1);
+        }
+    }
 }
 
 /* Consume the bytes up to and including `stop`, and return them without it in *ret. */

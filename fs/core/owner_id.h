@@ -36,6 +36,10 @@ void owner_format(const struct owner_namer *n,
                   uint64_t request,
                   struct buf *out);
 
+/* Append "@NAME" to an owner string if its process runs in a container.  The name is only displayed.
+ * Unusual characters are replaced, and a name that does not fit loses its middle. */
+void owner_add_container(struct buf *owner, const char *name);
+
 /* Return whether an owner string comes from any mount of this host and boot.
  *
  * @ret_process: receives the process if the result is true. */

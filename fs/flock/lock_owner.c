@@ -128,11 +128,16 @@ void lock_owner_set(struct lock_owner *l, uint64_t start, uint64_t end, enum ran
     lock_owner_changed(l);
 }
 
-static char *make_text(struct fs *fs, enum lock_owner_kind kind)
+static char *make_text(struct fs *fs, enum lock_owner_kind kind, struct process_id process)
 {
-    return xasprintf("%s/%s/s%08" PRIx32 "/%s/%" PRIx64, fs->namer.host, fs->namer.boot,
-                     fs->namer.nonce, kind == LOCK_OWNER_FLOCK ? "flock" : "fcntl",
-                     ++fs->n_lock_owners_made);
+    struct buf text = BUF_INIT;
+    buf_printf(&text, "%s/%s/s%08" PRIx32 "/%s/%" PRIx64, fs->namer.host, fs->namer.boot,
+               fs->namer.nonce, kind == LOCK_OWNER_FLOCK ? "flock" : "fcntl",
+               ++fs->n_lock_owners_made);
+    owner_add_container(&text, process_container(fs->processes, process));
+    char *copy = xasprintf("%.*s", (int)text.size, (const char *)text.data);
+    buf_deinit(&text);
+    return copy;
 }
 
 /* Add a lock owner to the lists of its file. */
@@ -195,14 +200,16 @@ void lock_owner_notify(struct lock_owner *l, enum loss_notice notice)
     lock_owner_changed(l);
 }
 
-struct lock_owner *
-lock_owner_new(struct handle *h, enum lock_owner_kind kind, uint64_t kernel_owner)
+struct lock_owner *lock_owner_new(struct handle *h,
+                                  enum lock_owner_kind kind,
+                                  uint64_t kernel_owner,
+                                  struct process_id caller)
 {
     struct target target = target_of_inode(h->inode);
     struct lock_owner *l = lock_owner_alloc(h->fs, &target, kind, kernel_owner);
     l->scope = h->referent.scope;
     l->handle = h;
-    lock_owner_set_text(l, make_text(h->fs, kind));
+    lock_owner_set_text(l, make_text(h->fs, kind, caller));
     l->number = h->fs->n_lock_owners_made;
     if (lock_owner_may_adopt(h, kind)) {
         lock_owner_adopt(l, h->lease);
@@ -381,7 +388,7 @@ void lock_owner_unref(struct lock_owner *l)
 
 void lock_owner_reset_text(struct lock_owner *l)
 {
-    lock_owner_set_text(l, make_text(l->file->fs, l->kind));
+    lock_owner_set_text(l, make_text(l->file->fs, l->kind, l->process));
     l->granted_file_id = 0;
     lock_owner_changed(l);
 }

@@ -155,8 +155,10 @@ struct lock_owner *
 lock_owner_find(const struct handle *h, enum lock_owner_kind kind, uint64_t kernel_owner);
 
 /* Create and attach a lock owner. Its one reference is dropped by lock_owner_detach(). */
-struct lock_owner *
-lock_owner_new(struct handle *h, enum lock_owner_kind kind, uint64_t kernel_owner);
+struct lock_owner *lock_owner_new(struct handle *h,
+                                  enum lock_owner_kind kind,
+                                  uint64_t kernel_owner,
+                                  struct process_id caller);
 
 /* Allocate a detached lock owner with one reference, for example to restore a saved one. The caller
  * fills it in. If the caller sets `handle` and calls lock_owner_attach(), the reference passes to

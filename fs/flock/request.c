@@ -78,8 +78,8 @@ void lock_request_restart(struct lock_request *r)
     r->is_granted = r->may_hold = false;
     TAILQ_REMOVE(&old->requests, r, link);
     struct lock_owner *l = owner_for(r->handle, &r->want, old->kernel_owner);
-    lock_request_join(r,
-                      l != NULL ? l : lock_owner_new(r->handle, r->want.kind, old->kernel_owner));
+    lock_request_join(
+        r, l != NULL ? l : lock_owner_new(r->handle, r->want.kind, old->kernel_owner, r->process));
     lock_owner_unref(old);
     if (flock_may_begin(r->lock_owner))
         lock_request_begin(r);
@@ -159,7 +159,7 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
         r->want.pid = r->process.pid;
     if (l != NULL)
         cancel_interrupted_waits(l);
-    lock_request_join(r, l != NULL ? l : lock_owner_new(h, want->kind, owner));
+    lock_request_join(r, l != NULL ? l : lock_owner_new(h, want->kind, owner, r->process));
     if (!want->sleep || want->mode == RANGE_NONE)
         lock_request_set_timer(r, fuse_request_timeout_ms(&r->request));
     else

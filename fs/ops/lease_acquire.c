@@ -13,6 +13,7 @@
 #include "fs/loss/lost_walk.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
+#include "raftstore/client/resume.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -140,6 +141,24 @@ static void on_acquire(void *arg, const struct client_result *r)
         acquired(a, r);
 }
 
+/* A replayed request must keep its owner string, although the previous daemon may have found another
+ * name for the container, or none. */
+static void
+add_container(const struct fuse_request *r, struct process_id process, struct buf *owner)
+{
+    struct client_claimable c = {0};
+    while (r->unique <= r->fs->replayed_unique &&
+           client_claimable_next(r->fs->client, c.handle, &c)) {
+        ProtobufCBinaryData sent = c.command->owner;
+        if (sent.len >= owner->size && memcmp(sent.data, owner->data, owner->size) == 0 &&
+            (sent.len == owner->size || sent.data[owner->size] == '@')) {
+            buf_add(owner, sent.data + owner->size, sent.len - owner->size);
+            return;
+        }
+    }
+    owner_add_container(owner, process_container(r->fs->processes, process));
+}
+
 void lease_acquire_fill(const struct fuse_request *r,
                         struct process_id process,
                         struct buf *owner,
@@ -147,6 +166,7 @@ void lease_acquire_fill(const struct fuse_request *r,
 {
     struct fs *fs = r->fs;
     owner_format(&fs->namer, process, r->unique, owner);
+    add_container(r, process, owner);
     command->op = LOCK_OP_ACQUIRE;
     command->owner = pack_binary(buf_bytes(owner));
     command->mode = LOCK_EXCLUSIVE;

@@ -1,5 +1,6 @@
 #include "fs/sys/process.h"
 
+#include "fs/sys/container.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
@@ -57,6 +58,8 @@ struct process_entry {
     char name[16 + 1];    /* Command name (comm). */
     uint64_t named_ns;    /* Monotonic time at which `name` was read. */
     uint64_t renamed_ns;  /* Monotonic time at which `name` was first seen. */
+    bool has_container;   /* `container` has been read. */
+    char container[CONTAINER_NAME_BYTES];
     UT_hash_handle hh;
 };
 
@@ -549,6 +552,17 @@ bool process_alive(struct process_table *t, struct process_id id)
 {
     struct process_entry *p;
     return process_find(t, id, &p) != -ESRCH;
+}
+
+const char *process_container(struct process_table *t, struct process_id id)
+{
+    struct process_entry *p = process_cached(t, id);
+    if (p == NULL)
+        return "";
+    if (!p->has_container)
+        container_name(p->pidfd, p->container);
+    p->has_container = true;
+    return p->container;
 }
 
 bool process_has_terminal(struct process_table *t, struct process_id id)

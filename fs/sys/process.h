@@ -115,6 +115,10 @@ bool process_has_thread(uint32_t pid, uint32_t tid);
  * the pid is cached.  The string is valid until the next call on the table. */
 const char *process_name(struct process_table *t, struct process_id id);
 
+/* Return the untrusted name of the container of a process that has just been identified, or "".  It is
+ * valid until the next call with `t`. */
+const char *process_container(struct process_table *t, struct process_id id);
+
 /* Read a running process and its ancestors.
  *
  * Return: false, with n = 0, if the process has exited or /proc cannot be read. */

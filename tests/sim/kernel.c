@@ -45,6 +45,13 @@ const char *process_name(struct process_table *t, struct process_id id)
     return process_alive(t, id) ? "app" : "";
 }
 
+const char *process_container(struct process_table *t, struct process_id id)
+{
+    (void)t;
+    (void)id;
+    return "";
+}
+
 struct user_names *user_names_new(void)
 {
     return NULL;

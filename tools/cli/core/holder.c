@@ -87,6 +87,13 @@ static void add_process(struct buf *out, const struct holder *h)
     add(out, h->program.size > 0 ? h->program : bytes_str("process"));
     if (h->pid != 0)
         buf_printf(out, " (%u)", h->pid);
+    /* A mount's owner string ends with "@CONTAINER", after its last slash. */
+    const char *owner = h->owner.data;
+    size_t n = h->kind != LOCK_KIND_API ? h->owner.size : 0;
+    while (n > 0 && owner[n - 1] != '@' && owner[n - 1] != '/')
+        n--;
+    if (n > 0 && owner[n - 1] == '@')
+        buf_printf(out, " in %.*s", (int)(h->owner.size - n), owner + n);
 }
 
 /* Append the owner "http/SUBJECT/OWNER_ID" as "SUBJECT: OWNER_ID" or "SUBJECT: ADOPTER".  A gateway

@@ -129,6 +129,9 @@ export function whoOf({ kind, pid, user, program, subject, owner_id: owner }) {
   let what = owner ?? "unknown owner";
   if (program) what = pid ? `${program} (${pid})` : program;
   else if (pid && (kind !== "api" || CLI_OWNER.test(owner))) what = `process ${pid}`;
+  // A mount's owner string ends with "@CONTAINER", after its last slash.
+  const container = pid && kind !== "api" && owner?.match(/\/[^/@]*@([^/@]+)$/);
+  if (container) what += ` in ${container[1]}`;
   return (subject ?? user) ? `${subject ?? user}: ${what}` : what;
 }
 
