@@ -11,13 +11,17 @@
 #define POLL_MS 50u
 #define KILL_MS 3000u /* The time for a job to exit after SIGKILL. */
 
+#define MESSAGE(s, action)                                                                         \
+    ((s)->state == SYSTEM_STOPPING ? "the host is shutting down: " action                          \
+                                   : "the mount stops without a successor: " action)
+
 /* Log a lock when it is first seen.  Return: true if its job must be stopped now. */
 static bool is_new(const struct host_shutdown *s, struct job_mark *mark, const char *path)
 {
     bool was_evicted = mark->is_evicted;
     mark->is_evicted = true;
     if (!was_evicted && s->fs->ending == LOSS_SHUTDOWN)
-        LOG_WARN("the host is shutting down: ending the job that holds a lock", "path=%s signal=%d",
+        LOG_WARN(MESSAGE(s, "ending the job that holds a lock"), "path=%s signal=%d",
                  log_quote(bytes_str(path)), s->plan.signal);
     return !was_evicted;
 }
@@ -71,7 +75,7 @@ static void signal_run(void *arg, uint32_t pid, uint32_t uid)
     struct id_list children = {0};
     if (run.pid != 0 && stopping_deadline_boot_ns(&s->fs->stopping) != 0 &&
         !journal_has_signaled(journal, run) && process_signal(run, uid, SIGTERM) == 0) {
-        LOG_WARN("the host is shutting down: ending a client of the mount's socket", "pid=%u", pid);
+        LOG_WARN(MESSAGE(s, "ending a client of the mount's socket"), "pid=%u", pid);
         journal_receipt(journal, run, 0, s->plan.event_boot_ns)->until_boot_ns = STOP_NEVER;
     }
     if (pid != 0 && clock_boot_ns(clock_system()) >= s->plan.kill_boot_ns)
@@ -115,9 +119,11 @@ static void on_query(uv_work_t *work, int status)
 {
     struct host_shutdown *s = work->data;
     struct fs *fs = s->fs;
-    struct stop_cause cause = {.reason =
-                                   s->state == SYSTEM_STOPPING ? LOSS_SHUTDOWN : LOSS_UNMOUNTED,
-                               .grace_ms = fs->options->grace_ms};
+    /* A container cannot ask systemd.  Without a successor, it stops because its host is being removed. */
+    bool is_last_container = fs->options->take_over && fs->options->grace_ms != 0;
+    struct stop_cause cause = {
+        .reason = s->state == SYSTEM_STOPPING || is_last_container ? LOSS_SHUTDOWN : LOSS_UNMOUNTED,
+        .grace_ms = fs->options->grace_ms};
     s->has_survivors = status != 0 || s->state == SYSTEM_UNKNOWN;
     if (s->has_survivors)
         LOG_WARN("cannot tell whether the host is shutting down, because 'systemctl "
