@@ -4,6 +4,7 @@
 #include "fs/config/options.h"
 #include "fs/daemon/check_config.h"
 #include "fs/daemon/daemon.h"
+#include "fs/daemon/source_check.h"
 #include "fs/supervisor/live_upgrade.h"
 #include "fs/supervisor/lost_signal.h"
 #include "fs/supervisor/mount_takeover.h"
@@ -325,7 +326,8 @@ static int run_check(struct program *p)
     else
         r = live_upgrade_check_records(p->live_upgrade.records_fd);
     free(message);
-    return r < 0 ? DAEMON_EXIT_MOUNT : 0;
+    return r < 0 || !source_check_saved(&config, p->live_upgrade.records_fd) ? DAEMON_EXIT_MOUNT
+                                                                             : 0;
 }
 
 static int run_remount(struct program *p)
@@ -366,6 +368,9 @@ static int run_command(struct program *p, bool is_root)
         return run_check(p);
     if (has_previous_config(p) && (status = validate(p)) != 0)
         return status;
+    const struct daemon_config config = daemon_config(p);
+    if (has_previous_config(p) && !source_check_saved(&config, p->live_upgrade.records_fd))
+        return DAEMON_EXIT_MOUNT;
     if (p->live_upgrade.fuse_fd >= 0)
         /* A mount inherited from a previous process must not fork into the background again. */
         return run_in_foreground(p);
@@ -375,8 +380,10 @@ static int run_command(struct program *p, bool is_root)
         return run_remount(p);
     if (p->options.take_over && (status = validate(p)) != 0)
         return status;
-    if (p->options.take_over)
+    if (p->options.take_over) {
+        source_check_await(&config);
         mount_takeover_take(p->dir, &p->live_upgrade);
+    }
     return p->options.foreground ? run_in_foreground(p) : run_in_background(p);
 }
 

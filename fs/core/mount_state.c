@@ -33,6 +33,8 @@ static void pack(const struct saved *s, struct buf *out)
     m.had_session = state->fs->had_session;
     m.loss_unique = state->loss_unique;
     m.device = state->device;
+    m.addresses = (char *)(uintptr_t)state->fs->cluster;
+    m.tls = state->fs->options->tls;
     m.socket_key = (char *)(uintptr_t)state->socket_key;
     m.notifiers = (uint32_t *)(uintptr_t)state->notifiers;
     while (m.n_notifiers < MOUNT_STATE_NOTIFIERS && state->notifiers[m.n_notifiers] != 0)

@@ -53,7 +53,7 @@
 struct daemon {
     const struct daemon_config *config;
     uv_loop_t loop;
-    char cluster[400]; /* Node addresses for the client and the CLI. */
+    char cluster[DAEMON_ADDRESSES_BYTES]; /* Node addresses for the client and the CLI. */
     char host[256];
     struct node *node; /* The embedded store for SOURCE local, or NULL. */
     struct client *client;
@@ -930,13 +930,19 @@ int daemon_check(const struct daemon_config *config, char **ret_message)
     return r == 0 ? fuse_channel_check(config->options, ret_message) : r;
 }
 
+const char *daemon_addresses(const struct daemon_config *config, char out[DAEMON_ADDRESSES_BYTES])
+{
+    if (config->data != NULL)
+        (void)snprintf(out, DAEMON_ADDRESSES_BYTES, "unix:%s/client.sock", config->data);
+    else
+        (void)snprintf(out, DAEMON_ADDRESSES_BYTES, "%s", config->options->source);
+    return out;
+}
+
 int daemon_run(const struct daemon_config *config)
 {
     struct daemon d = {.config = config};
-    if (config->data != NULL)
-        (void)snprintf(d.cluster, sizeof d.cluster, "unix:%s/client.sock", config->data);
-    else
-        (void)snprintf(d.cluster, sizeof d.cluster, "%s", config->options->source);
+    (void)daemon_addresses(config, d.cluster);
     char *message;
     if (load_tls(&d, &message) < 0) {
         report_result(&d, false, message);

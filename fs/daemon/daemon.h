@@ -20,6 +20,10 @@ struct daemon_config {
     const struct inheritance *inherited;
 };
 
+/* Store the nodes' addresses, or the socket of the embedded store, in `out`, and return it. */
+#define DAEMON_ADDRESSES_BYTES 400u
+const char *daemon_addresses(const struct daemon_config *config, char out[DAEMON_ADDRESSES_BYTES]);
+
 /* Mount, or resume a mount whose daemon has died, and serve until it is unmounted or SIGTERM or
  * SIGINT arrives.  SIGHUP reloads the certificates; without TLS and outside systemd, it also
  * unmounts.

@@ -241,12 +241,16 @@ static int copy_memory(int fd)
     return r < 0 ? r : copy;
 }
 
+int live_upgrade_copy_records(int records_fd, struct records **ret)
+{
+    int fd = copy_memory(records_fd); /* records_open() modifies the records. */
+    return fd < 0 ? fd : records_open(fd, ret);
+}
+
 int live_upgrade_check_records(int records_fd)
 {
     struct records *records = NULL;
-    int r = copy_memory(records_fd); /* records_open() modifies the records. */
-    if (r >= 0)
-        r = records_open(r, &records);
+    int r = live_upgrade_copy_records(records_fd, &records);
     if (r == 0)
         r = client_check_records(records);
     if (r == 0)

@@ -61,6 +61,10 @@ void live_upgrade_call_set_mount(struct live_upgrade_call *c, const char *mount)
 bool live_upgrade_check(const struct live_upgrade_call *c, int records_fd, uint64_t limit_ms);
 #define LIVE_UPGRADE_CHECK_MS 3000u
 
+/* Open a copy of the saved state, which the caller closes.  Return: 0, or a negative errno. */
+struct records;
+int live_upgrade_copy_records(int records_fd, struct records **ret);
+
 /* In the new program: check that this version can read the saved state, without modifying it.
  *
  * Return: 0, or a negative errno after logging the error. */

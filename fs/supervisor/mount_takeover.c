@@ -17,6 +17,7 @@
 
 #define RESPONSE_TIMEOUT_MS 5000 /* Enough for the old supervisor to kill its daemon. */
 #define TRIES               50
+#define STATUS_BYTES        4096u
 #define PAUSE_MS            100
 
 static const char ask[] = "ask", give[] = "give", ready[] = "ready";
@@ -116,25 +117,49 @@ bool mount_takeover_is_done(int requester_fd)
 
 /* ---- The new program ---- */
 
+/* Read the start of `.holdfast/status`.  Return: 0, or a negative errno. */
+static int read_status(const char *dir, char text[STATUS_BYTES])
+{
+    char *path = xasprintf("%s/.holdfast/status", dir);
+    int fd = open(path, O_RDONLY | O_CLOEXEC), error = errno;
+    ssize_t n = fd >= 0 ? read(fd, text, STATUS_BYTES - 1) : -1;
+    free(path);
+    text[n > 0 ? n : 0] = '\0';
+    if (fd < 0)
+        return -error;
+    (void)close(fd);
+    return 0;
+}
+
+static uint64_t status_number(const char *text, const char *prefix)
+{
+    const char *line = strstr(text, prefix);
+    return line != NULL ? strtoull(line + strlen(prefix), NULL, 10) : 0;
+}
+
+bool mount_takeover_session(const char *dir, uint64_t *ret_id)
+{
+    char text[STATUS_BYTES];
+    if (!host_is_holdfast(dir) || read_status(dir, text) < 0)
+        return false;
+    bool is_live = status_number(text, "\nsession_remaining_ms=") > 0;
+    *ret_id = is_live ? status_number(text, "\nsession=") : 0;
+    return true;
+}
+
 /* Find the supervisor of a running mount from the pid in `.holdfast/status`.
  * Return: a pidfd, or a negative errno. */
 static int find_supervisor(const char *dir)
 {
-    char text[4096], comm[32];
-    char *path = xasprintf("%s/.holdfast/status", dir);
-    int fd = open(path, O_RDONLY | O_CLOEXEC), error = errno;
-    ssize_t n = fd >= 0 ? read(fd, text, sizeof text - 1) : -1;
-    free(path);
-    if (fd < 0)
-        return -error;
-    (void)close(fd);
-    text[n > 0 ? n : 0] = '\0';
-    const char *line = strstr(text, "\npid=");
-    long pid = line != NULL ? strtol(line + strlen("\npid="), NULL, 10) : 0;
+    char text[STATUS_BYTES], comm[32];
+    int r = read_status(dir, text);
+    if (r < 0)
+        return r;
+    pid_t pid = (pid_t)status_number(text, "\npid=");
     if (pid <= 0)
         return -ESRCH;
-    int pid_fd = (int)syscall(SYS_pidfd_open, (pid_t)pid, 0);
-    n = proc_read((uint32_t)pid, "comm", comm, sizeof comm);
+    int pid_fd = (int)syscall(SYS_pidfd_open, pid, 0);
+    ssize_t n = proc_read((uint32_t)pid, "comm", comm, sizeof comm);
     /* A pid from another PID namespace may refer to an unrelated process. */
     if (pid_fd >= 0 && (n <= 0 || strcmp(comm, "mount.holdfast\n") != 0)) {
         (void)close(pid_fd);

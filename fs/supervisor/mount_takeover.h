@@ -50,6 +50,9 @@ bool mount_takeover_is_done(int requester_fd);
 
 /* ---- The new program ---- */
 
+/* Return true if a process serves the mount at `dir`.  @ret_id: receives its live session, or 0. */
+bool mount_takeover_session(const char *dir, uint64_t *ret_id);
+
 /* Take over the mount at `dir`, retrying while the old program is starting or stopping.
  *
  * @ret: receives the descriptors.  Unchanged if there is no running mount or the takeover fails; a

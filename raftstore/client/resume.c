@@ -72,6 +72,17 @@ int client_check_records(const struct records *r)
     return valid ? 0 : -EBADMSG;
 }
 
+uint64_t client_records_session_id(const struct records *r)
+{
+    uint64_t id = 0;
+    for (struct record at = {0}; id == 0 && records_next(r, at.place, &at);) {
+        Resume__Session *m = at.kind == RECORD_SESSION ? (Resume__Session *)unpack(&at) : NULL;
+        id = m != NULL ? m->id : 0;
+        free_unpacked(m);
+    }
+    return id;
+}
+
 uint64_t client_records_deadline_boot_ns(const struct records *r, uint64_t *ret_grace_ms)
 {
     struct record at = {0};

@@ -38,6 +38,9 @@ int client_check_records(const struct records *r);
  * @ret_grace_ms: receives the grace period of the session, if one is recorded; may be NULL. */
 uint64_t client_records_deadline_boot_ns(const struct records *r, uint64_t *ret_grace_ms);
 
+/* Return the ID of the recorded session, or 0. */
+uint64_t client_records_session_id(const struct records *r);
+
 /* A command that the previous process left pending and whose result no caller has claimed yet. */
 struct client_claimable {
     uint64_t handle;            /* For client_claim(), and afterwards for client_cancel(). */

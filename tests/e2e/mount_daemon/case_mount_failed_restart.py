@@ -8,7 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from cluster import check, equal, run_case, wait_for
+from cluster import Process, check, equal, run_case, wait_for
 from service_manager import Manager
 from stopping_jobs import is_working
 
@@ -74,6 +74,34 @@ def corrected_configuration_is_applied(s, holder):
 def invalid_takeover_keeps_the_locks(s, holder):
     done = subprocess.run([*s.argv, "-o", "tls=/proc/none"], capture_output=True, text=True, timeout=LIMIT_S)
     check(done.returncode != 0 and "/proc/none" in done.stderr, f"the takeover was not refused: {done}")
+    s.check_held(holder)
+
+
+def wrong_source_keeps_the_locks(s, holder, sources):
+    right = s.valid.split()[1]
+    for source in sources:
+        s.stop_for_a_restart()
+        s.start_with(s.valid.replace(right, source))
+        s.check_held(holder)
+        with subprocess.Popen([*s.argv, "-o", "timeout=200ms"], stderr=subprocess.PIPE, text=True) as successor:
+            line = successor.stderr.readline()
+            successor.terminate()
+        check("cannot serve the existing mount" in line, f"the takeover with {source} did not wait: {line}")
+        log = Path(f"{s.file}.log")
+        n_refusals = log.read_text().count("live upgrade refused")
+        s.process.send_signal(signal.SIGUSR2)
+        wait_for(lambda: log.read_text().count("live upgrade refused") > n_refusals)
+        s.check_held(holder)
+        equal(os.getxattr(s.dir, "user.holdfast.cluster").decode(), right, "the mount's addresses")
+
+
+def other_address_of_the_cluster_is_applied(s, holder):
+    def is_applied():  # An overloaded machine can miss the time limit of the check.
+        s.stop_for_a_restart()
+        s.start_with(s.valid.replace("127.0.0.1", "localhost"))
+        return b"localhost" in os.getxattr(s.dir, "user.holdfast.cluster")
+
+    wait_for(is_applied)
     s.check_held(holder)
 
 
@@ -167,6 +195,11 @@ def main(t):
         invalid_configuration_keeps_the_locks(s, holder)
         corrected_configuration_is_applied(s, holder)
         invalid_takeover_keeps_the_locks(s, holder)
+        port = t.free_port("127.0.0.1")
+        Process(t, "other", [t.program("holdfastd"), "--id", "1", "--data", f"{t.directory}/other", "--member",
+                             f"1=127.0.0.1:{t.free_port('127.0.0.1')},127.0.0.1:{port}"])
+        wrong_source_keeps_the_locks(s, holder, [f"127.0.0.1:{t.free_port('127.0.0.1')}", f"127.0.0.1:{port}"])
+        other_address_of_the_cluster_is_applied(s, holder)
         failed_successor_stops_the_holder(s, holder)
         missing_successor_signals_the_holder(s)
         late_successor_keeps_the_lock_until_an_orphan_is_killed(s)
