@@ -180,6 +180,9 @@ int cli_refuse_wait_directory(const char *argument, const char *directory, const
 /* Warn if a lock name looks like a path through a wait directory.  Released versions accept it. */
 void cli_warn_wait_name(const char *name);
 
+/* Warn if the cluster is found through a subdirectory of a mount, where a name is not the file of that name. */
+void cli_warn_outside_volume(const struct cli *cli, const char *name);
+
 /* Return true if the lock name `lock` is inside `directory`, at any depth. */
 bool lock_is_below(struct bytes lock, struct bytes directory);
 

@@ -15,7 +15,8 @@ static int fail_timeout(struct cli *cli, const char *what)
                         info.error, cli->hidden_socket != NULL ? "; the mount's proxy socket " : "",
                         cli->hidden_socket != NULL ? cli->hidden_socket : "",
                         cli->hidden_socket != NULL
-                            ? " is not visible: in a container, also bind-mount /run/holdfast"
+                            ? " is not visible: in a container, also bind-mount /run/holdfast, or "
+                              "lock with files alone, as in 'COMMAND 9<>/locks/.wait=30s/NAME'"
                             : "");
     if (info.leader_id == 0)
         return cli_fail(

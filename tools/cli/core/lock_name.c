@@ -63,6 +63,20 @@ void cli_warn_wait_name(const char *name)
             name);
 }
 
+void cli_warn_outside_volume(const struct cli *cli, const char *name)
+{
+    const char *mount = cli->mount != NULL ? cli->mount : CLI_DEFAULT_MOUNT;
+    if (cli->cluster != NULL || name[0] == '\0')
+        return;
+    AUTO_FREE char *volume = cli_name_below(mount, "", NULL);
+    if (volume == NULL || volume[0] == '\0' || lock_is_below(bytes_str(name), bytes_str(volume)))
+        return;
+    (void)cli_fail(0,
+                   "warning: the name %s and the file %s/%s are different locks, because %s shows "
+                   "only the directory %s; to use the file's lock, pass its path",
+                   name, mount, name, mount, volume);
+}
+
 /* Translate an absolute path to a lock name, using its longest prefix that is on a mount. */
 static int through_mount(struct cli *cli, const char *argument, char **ret_path)
 {
@@ -172,6 +186,8 @@ int cli_path(struct cli *cli, const char *argument, char **ret_path)
         code = through_mount(cli, file != NULL ? file : argument, &path);
     else if (code == EXIT_DONE)
         path = xstrdup(argument);
+    if (code == EXIT_DONE && file == NULL && argument[0] != '/')
+        cli_warn_outside_volume(cli, argument);
     free(file);
     if (code == EXIT_DONE && path != NULL && path[0] != '\0' && !cli_path_valid(path)) {
         free(path);
