@@ -11,7 +11,7 @@
 #define QUERY_MS       1000
 #define LOST_MS        2000  /* Give up after this long without a quorum. */
 #define UNREACHABLE_MS 10000 /* Give up after this long without any response. */
-#define NODE_MS        3000  /* Time allowed for a newly started node to respond. */
+#define NODE_MS        3000 /* Time allowed for a newly started node to respond, without --timeout. */
 
 /* One node's view of which voters are reachable. */
 struct voter_view {
@@ -119,7 +119,7 @@ int cli_need_node(struct cli *cli, const char *what, uint64_t id, const char *ad
     if (client_new(&config, &client) < 0)
         return cli_fail(EXIT_USAGE, "%s: invalid address '%s'", what, address);
     query.what = HF__QUERY__WHAT__STATUS;
-    uint64_t ms = cli_left_ms(cli) < NODE_MS ? cli_left_ms(cli) : NODE_MS;
+    uint64_t ms = cli->timeout_given || cli_left_ms(cli) < NODE_MS ? cli_left_ms(cli) : NODE_MS;
     l.done = client_query(client, &query, ms, false, on_node, &l) < 0;
     (void)cli_run(cli, &l.done);
     client_abandon(client, on_closed, &l);

@@ -4,6 +4,7 @@
 #include "tools/cli/core/subprocess.h"
 #include "tools/cli/doctor/doctor.h"
 
+#include "raftstore/base/proc.h"
 #include "raftstore/base/text_file.h"
 #include "raftstore/options/config_file.h"
 #include "raftstore/options/option_reader.h"
@@ -250,11 +251,26 @@ static bool is_configured(void)
     return is_said;
 }
 
+/* In a node's container, the node is process 1.  Return: its options, which are static, or NULL. */
+static char **options_of_container(void)
+{
+    static char line[FILE_BYTES_MAX], *words[WORDS_MAX + 1];
+    ssize_t size = proc_read(1, "cmdline", line, sizeof line);
+    if (size <= 0 || strcmp(basename(line), "holdfastd") != 0)
+        return NULL;
+    unsigned n = 0;
+    for (char *at = line; at < line + size && n < WORDS_MAX; at += strlen(at) + 1)
+        words[n++] = at;
+    return words + 1;
+}
+
 void doctor_options(struct doctor *d, struct doctor_node *ret)
 {
     char program[] = "holdfastd", check[] = "--check";
     char *words[WORDS_MAX + 1] = {program, check}, *word;
     char config[] = "--config=-" CONFIG_NAME;
+    if (d->node_args == NULL)
+        d->node_args = options_of_container();
     char *text = d->node_args == NULL ? read_options(d) : NULL, *rest = text;
     int n = 2;
     bool is_service = d->node_args == NULL && (text != NULL || is_configured());
