@@ -5,3 +5,4 @@ resources:
 - nodes
 - gateway
 - mount
+- backup

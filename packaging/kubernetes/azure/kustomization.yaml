@@ -6,6 +6,7 @@ resources:
 - ../nodes
 - ../gateway
 - ../mount
+- ../backup
 - certificates.yaml
 - collector.yaml
 - metrics.yaml

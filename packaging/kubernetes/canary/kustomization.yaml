@@ -1,4 +1,5 @@
-# One gateway of another version beside the others.  The Service sends it its share of the requests:
+# Adds one gateway of another version, with the policy and options of ../gateway.  An installation from an overlay needs
+# ./start instead, which copies the running gateways.
 #
 #   kubectl apply -k packaging/kubernetes/canary
 #   kubectl delete -k packaging/kubernetes/canary

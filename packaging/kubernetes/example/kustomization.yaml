@@ -8,6 +8,7 @@ resources:
 - ../nodes
 - ../gateway
 - ../mount
+- ../backup
 components:
 - ../monitoring # Needs the Prometheus Operator.
 images:
@@ -22,10 +23,9 @@ configMapGenerator:
   files:
   - policy.json
 patches:
-# Each node on a machine of its own, or not at all.  Disks that answer quickly make locks quick.
+# Each lock waits for a write to these disks.
 - target: {kind: StatefulSet, name: holdfast}
   patch: |
-    - {op: replace, path: /spec/template/spec/topologySpreadConstraints/1/whenUnsatisfiable, value: DoNotSchedule}
     - {op: add, path: /spec/volumeClaimTemplates/0/spec/storageClassName, value: fast}
 - target: {kind: HorizontalPodAutoscaler, name: holdfast-gateway}
   patch: |

@@ -53,8 +53,12 @@ spec:
               claims=$(echo "$token" | basenc --base64url --decode 2>/dev/null || true)
               set -- --issuer "$(echo "$claims" | sed 's/.*"iss":"\([^"]*\)".*/\1/')"
           fi
+          case $POD_IP in *:*) set -- "$@" --listen '[::]:8443' ;; esac
           exec holdfast-gateway --config $config "$@"
         - holdfast-gateway
+        env:
+        - name: POD_IP
+          valueFrom: {fieldRef: {fieldPath: status.podIP}}
         ports:
         - {name: https, containerPort: 8443}
         startupProbe:

@@ -15,6 +15,8 @@ spec:
   template:
     metadata:
       labels: *labels
+      annotations: # In a scale-down, the host's other pods need their locks until they have exited.
+        cluster-autoscaler.kubernetes.io/enable-ds-eviction: "false"
     spec:
       priorityClassName: system-node-critical # What uses the mount is ended, and evicted, before it.
       nodeSelector: {kubernetes.io/os: linux}
@@ -27,11 +29,19 @@ spec:
       containers:
       - name: mount
         image: holdfast
-        command: [mount.holdfast, --foreground, --config, /etc/holdfast/mount/mount.conf]
+        command:
+        - sh
+        - -euc
+        - |
+          case $POD_IP in *:*) set -- -o 'http=[::]:7200' "$@" ;; esac
+          exec mount.holdfast --foreground --config /etc/holdfast/mount/mount.conf "$@"
+        - mount.holdfast
         args: [-o, "host=:$(HOST)", /host/locks]
         env:
         - name: HOST
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+        - name: POD_IP
+          valueFrom: {fieldRef: {fieldPath: status.podIP}}
         ports:
         - {name: http, containerPort: 7200}
         # There is a mount, and a leader answers it.  No probe of life: a daemon that dies is replaced by itself, and what

@@ -27,9 +27,9 @@ spec:
         maxSkew: 1
         whenUnsatisfiable: ScheduleAnyway
         labelSelector: {matchLabels: *labels}
-      - topologyKey: kubernetes.io/hostname
+      - topologyKey: kubernetes.io/hostname # A drained node waits for a free host.  A single host runs all three.
         maxSkew: 1
-        whenUnsatisfiable: ScheduleAnyway
+        whenUnsatisfiable: DoNotSchedule
         labelSelector: {matchLabels: *labels}
       securityContext:
         runAsNonRoot: true
@@ -91,16 +91,22 @@ spec:
         - |
           id=$(cat /run/holdfast/id)
           if [ "$id" != "$POD" ]; then
-              own=holdfast-$POD.holdfast-nodes.holdfast.svc
+              own=holdfast-nodes-$POD.holdfast.svc
               set -- --join --member "$id=$own:7000,$own:7100"
           elif [ "$(date +%s)" -ge "${FOUND_UNTIL:-0}" ]; then
               set -- --join
           fi
-          exec holdfastd --config /etc/holdfast/node.conf --id "$id" --listen 0.0.0.0:7000,0.0.0.0:7100 "$@"
+          case $POD_IP in
+          *:*) set -- "$@" --listen '[::]:7000,[::]:7100' --http '[::]:7200' ;;
+          *) set -- "$@" --listen 0.0.0.0:7000,0.0.0.0:7100 ;;
+          esac
+          exec holdfastd --config /etc/holdfast/node.conf --id "$id" "$@"
         - holdfastd
         env:
         - name: POD
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+        - name: POD_IP
+          valueFrom: {fieldRef: {fieldPath: status.podIP}}
         - name: FOUND_UNTIL
           valueFrom: {configMapKeyRef: {name: holdfast-founding, key: until, optional: true}}
         # For `kubectl exec holdfast-1 -- holdfast ...`.

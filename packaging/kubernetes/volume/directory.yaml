@@ -21,6 +21,7 @@ spec:
           until cd /holdfast/locks/.holdfast 2>/dev/null; do sleep 1; done
           cd /holdfast/locks
           [ -d default ] || mkdir --mode 1777 default
+          chmod u+r default # This makes an implicit directory permanent.
         securityContext:
           runAsUser: 0
           allowPrivilegeEscalation: false

@@ -1,4 +1,4 @@
-# For the namespace `default`.  For another one: see README.md.
+# For the namespace `default`.  The script ../claim applies it to any namespace.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
