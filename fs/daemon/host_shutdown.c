@@ -121,9 +121,11 @@ static void on_query(uv_work_t *work, int status)
     struct fs *fs = s->fs;
     /* A container cannot ask systemd.  Without a successor, it stops because its host is being removed. */
     bool is_last_container = fs->options->take_over && fs->options->grace_ms != 0;
-    struct stop_cause cause = {
-        .reason = s->state == SYSTEM_STOPPING || is_last_container ? LOSS_SHUTDOWN : LOSS_UNMOUNTED,
-        .grace_ms = fs->options->grace_ms};
+    struct stop_cause cause = {.reason = s->state == SYSTEM_STOPPING || is_last_container ||
+                                                 fs->stopping.journal->has_no_successor
+                                             ? LOSS_SHUTDOWN
+                                             : LOSS_UNMOUNTED,
+                               .grace_ms = fs->options->grace_ms};
     s->has_survivors = status != 0 || s->state == SYSTEM_UNKNOWN;
     if (s->has_survivors)
         LOG_WARN("cannot tell whether the host is shutting down, because 'systemctl "

@@ -33,6 +33,8 @@ struct stop_receipt {
 };
 
 struct job_journal {
+    /* A restart cannot pass the locks on, so the daemon must stop all jobs before it unmounts. */
+    _Atomic bool has_no_successor;
     _Atomic uint64_t n_orders, n_receipts;
     _Atomic uint64_t n_saved; /* The mount's saved state reflects this many orders. */
     /* The previous supervisor or its standby may have sent signals that this journal lacks. */

@@ -1,6 +1,7 @@
 #include "fs/supervisor/live_upgrade.h"
 
 #include "fs/saved/saved_compat.h"
+#include "fs/sys/system_state.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/notify.h"
@@ -277,19 +278,29 @@ int live_upgrade_execute(const struct live_upgrade_call *c,
     return error;
 }
 
-void live_upgrade_store(const struct live_upgrade_call *c, int fuse_fd, int records_fd)
+bool live_upgrade_store(const struct live_upgrade_call *c, int fuse_fd, int records_fd)
 {
     notify_systemd_fd("FDSTORE=1\nFDNAME=" LIVE_UPGRADE_MOUNT, fuse_fd);
     notify_systemd_fd("FDSTORE=1\nFDNAME=" LIVE_UPGRADE_STATE, records_fd);
+    /* The sender gets no error if SELinux or a full store drops a descriptor. */
+    if (system_has_systemd() && system_stored_descriptors() < 2u + is_config_stored) {
+        LOG_ERROR("cannot keep the locks during this restart, so their jobs are stopped first: "
+                  "systemd has not stored the mount's descriptors; check FileDescriptorStoreMax=, "
+                  "and under SELinux run 'holdfast doctor'",
+                  "%s", "");
+        live_upgrade_unstore();
+        return false;
+    }
     int fd = c->config.size > 0 && !is_config_stored
                  ? memfd_create(LIVE_UPGRADE_CONFIG, MFD_CLOEXEC)
                  : -1;
     if (fd < 0)
-        return;
+        return true;
     is_config_stored = write(fd, c->config.data, c->config.size) == (ssize_t)c->config.size;
     if (is_config_stored)
         notify_systemd_fd("FDSTORE=1\nFDNAME=" LIVE_UPGRADE_CONFIG, fd);
     (void)close(fd);
+    return true;
 }
 
 void live_upgrade_unstore(void)

@@ -79,8 +79,10 @@ int live_upgrade_execute(const struct live_upgrade_call *c,
 
 /* Add the mount's descriptors to systemd's descriptor store, or remove them.  They must be stored
  * only during a restart: otherwise processes would block on a dead mount while systemd waits for
- * them to exit.  A program that does not resume the mount must therefore remove them. */
-void live_upgrade_store(const struct live_upgrade_call *c, int fuse_fd, int records_fd);
+ * them to exit.  A program that does not resume the mount must therefore remove them.
+ *
+ * Return: false, after logging an error, if systemd does not have them. */
+bool live_upgrade_store(const struct live_upgrade_call *c, int fuse_fd, int records_fd);
 void live_upgrade_unstore(void);
 
 #endif

@@ -309,9 +309,9 @@ static void on_signal(struct supervisor *k, int number)
     if (number == SIGCHLD || number == SIGCONT) {
         reap_others(k);
     } else if (number == SIGUSR1) {
-        k->restart = k->ready && k->records_fd >= 0 && notify_is_wanted();
-        if (k->restart)
-            live_upgrade_store(k->config->call, k->fuse_fd, k->records_fd);
+        k->restart = k->ready && k->records_fd >= 0 && notify_is_wanted() &&
+                     live_upgrade_store(k->config->call, k->fuse_fd, k->records_fd);
+        k->holders.journal->has_no_successor = notify_is_wanted() && !k->restart;
     } else if (number == SIGUSR2) {
         k->upgrade = k->records_fd >= 0;
     } else if (number == SIGTERM && k->restart) {

@@ -1,4 +1,4 @@
-/* Asks systemd whether the host is shutting down. */
+/* Asks systemd whether the host is shutting down, and what it has stored for this service. */
 #ifndef HOLDFAST_FS_SYS_SYSTEM_STATE_H
 #define HOLDFAST_FS_SYS_SYSTEM_STATE_H
 
@@ -14,5 +14,8 @@ enum system_state {
 
 /* Runs systemctl(1), and can block for 15 seconds. */
 enum system_state system_state(void);
+
+/* Return how many descriptors systemd keeps for this service, or 0 if it does not tell.  Blocks likewise. */
+unsigned system_stored_descriptors(void);
 
 #endif
