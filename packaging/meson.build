@@ -55,6 +55,7 @@ foreach shell, place : {
 endforeach
 
 subdir('systemd')
+install_data('selinux/holdfast.cil', install_dir: get_option('datadir') / 'selinux/packages')
 
 # logrotate reads /etc alone, also for what is in /usr/local.
 etc = get_option('prefix') == '/usr/local' ? '/etc' : get_option('sysconfdir')

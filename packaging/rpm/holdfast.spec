@@ -34,6 +34,7 @@ BuildRequires: python3
 BuildRequires: systemd-rpm-macros
 BuildRequires: uthash-devel
 Recommends: fuse3
+Requires(post): (policycoreutils if selinux-policy)
 
 %description
 Holdfast makes distributed locks ordinary files. Any program that can open a
@@ -69,8 +70,7 @@ mount them. It accepts the access tokens of OAuth 2.0.
 %build
 %{?set_build_flags}
 # The directories match the Debian packages' file lists.
-meson setup build-rpm --prefix=/usr --sysconfdir=/etc --buildtype=debugoptimized -Db_lto=true -Dtests=false \
-    -Draft_static=true
+meson setup build-rpm --prefix=/usr --sysconfdir=/etc --buildtype=debugoptimized -Db_lto=true -Dtests=false
 ninja -C build-rpm %{?_smp_mflags}
 
 %install
@@ -83,6 +83,9 @@ for package in holdfast holdfastd holdfast-gateway; do
 done
 
 %post
+if [ -e /etc/selinux/config ]; then
+    semodule -i /usr/share/selinux/packages/holdfast.cil || echo "cannot install the SELinux rule; run 'holdfast doctor'"
+fi
 %{?systemd_post:%systemd_post holdfast-renew.service}
 # As packaging/debian/holdfast.postinst has it: mounts go on with the new program.
 if [ "$1" -gt 1 ]; then
@@ -99,6 +102,7 @@ fi
 %{?systemd_preun:%systemd_preun holdfast-renew.service}
 
 %postun
+[ "$1" != 0 ] || semodule -r holdfast 2>/dev/null || true
 %{?systemd_postun_with_restart:%systemd_postun_with_restart holdfast-renew.service}
 
 %post -n holdfastd

@@ -101,7 +101,7 @@ SUITES: dict[str, Callable[[], Iterable[Job]]] = {
     "old-tests": lambda: old_tests.jobs(BUILD, list(RELEASES)),
     "first": lambda: deploy("packages", "image", "tarball", "first_hour"),
     # These need the packages that `first` leaves.
-    "deploy": lambda: deploy("kubernetes", "pods", "terraform", "azure", "arm64", "workflows"),
+    "deploy": lambda: deploy("kubernetes", "pods", "terraform", "azure", "arm64", "rpm", "workflows"),
     "unstable": lambda: [alone("unstable/first_hour", TESTS / "deploy/first_hour", "sid"),
                          alone("unstable/quick", TESTS / "deploy/first_hour", "--tests", "sid",
                                "unit", "model", "sim", "smoke")],
