@@ -100,6 +100,7 @@ holdfast = executable(
     'cli/doctor/check_mounts.c',
     'cli/doctor/check_names.c',
     'cli/doctor/check_options.c',
+    'cli/doctor/check_platform.c',
     'cli/core/probe.c',
     'cli/locks/events.c',
     'cli/locks/file_info.c',

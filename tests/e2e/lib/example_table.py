@@ -17,10 +17,11 @@ order "f" makes it fail, "c" cancels it, and "x" is a fatal error.  Without an o
 import re
 import shutil
 import textwrap
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import languages
+import other_utilities
 import programs
 import works_with
 from cluster import check, equal
@@ -42,6 +43,7 @@ class Example:
     code: str
     tier: str = "e2e"
     shell: str = "sh"
+    utilities: str = ""  # A key of other_utilities.PROGRAMS.
     lock: str = "job"
     mount: str = "default"
     waits: bool = True  # Otherwise it fails if the lock is busy.
@@ -77,6 +79,9 @@ class Example:
             self.command = [*languages.build(source), "locks/job", "900", "note"]
         else:
             self.command = [*self.driver, "1", "1"] if self.kind == SERVICE else [self.shell, str(source)]
+        if self.utilities:
+            other_utilities.link(self.utilities, directory, "cat", "timeout", *["sh"] * (self.utilities == "busybox"))
+            self.command.insert(0, f"PATH={directory}:/usr/bin")
 
 
 def build_client(source):
@@ -114,6 +119,14 @@ def program_line(name):
 
 
 def examples():
+    for row in examples_with_gnu_utilities():
+        yield row
+        if row.name in ("hold.sh", "readme-lease") or row.name.endswith("-sh"):
+            for kind in other_utilities.PROGRAMS:
+                yield replace(row, name=f"{kind}-{row.name}", utilities=kind, tier="interop")
+
+
+def examples_with_gnu_utilities():
     for suffix in languages.COMMANDS:
         tier = "e2e" if suffix in FAST_LANGUAGES else "interop"
         hold, lease = (EXAMPLES / languages.file_name(name, suffix) for name in ("hold", "lease"))

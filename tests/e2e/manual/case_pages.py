@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Run the examples of one page of the manual, on the nodes a, b and c, the mount host web1 and the spare host d.
 
-    case_pages.py BUILDDIR PAGE       PAGE: the path of the page, such as docs/tutorial.md
+    case_pages.py BUILDDIR PAGE [busybox|uutils]      PAGE: the path of the page, such as docs/tutorial.md
 
 lib/pages.py describes how each code block is treated.  SETUP creates the cluster first, unless the page contains
 the comment NO_CLUSTER.  Inline commands, and all commands of the pages in pages.LOOKED_UP, are not run: the test only
@@ -12,6 +12,7 @@ import os
 import tempfile
 import time
 
+import other_utilities
 import pages
 from cluster import check, run_case
 from machines import Machines
@@ -87,7 +88,7 @@ class Reader:
 
 
 def main(t):
-    check(len(t.arguments) == 1, "which page?")
+    check(t.arguments, "which page?")
     path = t.arguments[0]
     with open(os.path.join(ROOT, path)) as f:
         text = f.read()
@@ -103,6 +104,9 @@ def main(t):
         return
     with Machines(t, ["a", "b", "c", "d", "web1"]) as machines:
         machines["web1"].write("/root/work", WORK, 0o755)
+        for kind in t.arguments[1:]:
+            for machine in machines.values():
+                other_utilities.link(kind, machine.root + "/usr/local/bin")
         reader = Reader(machines)
         for block in found if NO_CLUSTER in text else [SETUP, *found]:
             reader.run(block)

@@ -196,8 +196,7 @@ static void read_output(int fd, bool settings_only, char *out, size_t size)
     }
 }
 
-/* Run `argv`, a daemon's check of its options, and store its stdout and stderr in `out`. */
-static void run_daemon(char **argv, bool settings_only, char *out, size_t size)
+void doctor_run(char **argv, bool settings_only, char *out, size_t size)
 {
     int fds[2];
     if (pipe2(fds, O_CLOEXEC) < 0) {
@@ -227,7 +226,7 @@ const struct doctor_member *doctor_node_self(const struct doctor_node *node)
 static void check_options(struct doctor *d, struct doctor_node *node, char **argv)
 {
     char *output = xmalloc(FILE_BYTES_MAX);
-    run_daemon(argv, true, output, FILE_BYTES_MAX);
+    doctor_run(argv, true, output, FILE_BYTES_MAX);
     const char *error =
         output[0] != '\0' ? take_output(node, output) : "holdfastd --check printed nothing";
     if (error != NULL)
@@ -320,7 +319,7 @@ char *doctor_mount_errors(struct doctor *d, char *file, char *dir, const char *t
     char program[] = "mount.holdfast", check[] = "--check", config[] = "--config";
     char *output = xmalloc(FILE_BYTES_MAX), *rest = output, *line;
     struct buf errors = BUF_INIT;
-    run_daemon((char *[]){program, check, config, file, dir, NULL}, false, output, FILE_BYTES_MAX);
+    doctor_run((char *[]){program, check, config, file, dir, NULL}, false, output, FILE_BYTES_MAX);
     bool was_read = strstr(output, OPTION_SETTINGS_HEADING) != NULL;
     while ((line = strsep(&rest, "\n")) != NULL)
         if (strncmp(line, prefix, strlen(prefix)) == 0 && is_mount_error(line, tls))

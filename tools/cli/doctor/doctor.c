@@ -258,6 +258,8 @@ int cli_doctor(struct cli *cli, const struct cli_options *options, int n, char *
         report_no_cluster(&d, &node, &route);
     cli_disconnect(cli); /* The client borrows from `node` and `route`, so close it first. */
     doctor_services(&d, &node);
+    if (route.mount != NULL)
+        doctor_platform(&d);
     bool well = json_array_size(d.findings) == 0;
     if (cli->json)
         (void)print_json(json_pack("{s:b, s:O, s:O}", "well", (int)well, "findings", d.findings,

@@ -6,6 +6,7 @@
  *     check_host.c      the node's user, certificates, policy and data directory
  *     check_mounts.c    active mounts, and those configured in /etc/fstab or as services
  *     check_services.c  whether this host is a clone, and its services run and return after a reboot
+ *     check_platform.c  the SELinux policy, and a faulty mkdir(1)
  *     check_access.c    whether the cluster accepts and renews this host's certificates
  *     check_addresses.c the node addresses with which clients start
  *     check_cluster.c   node status, connectivity and clocks
@@ -81,6 +82,14 @@ const struct doctor_member *doctor_node_self(const struct doctor_node *node);
  * @tls: the certificate directory that the file names, or NULL.
  * Return: the errors, each with its file and line, which the caller frees; NULL if there are none. */
 char *doctor_mount_errors(struct doctor *d, char *file, char *dir, const char *tls);
+
+/* Run a program for a few seconds at most, and store its stdout and stderr in `out`.
+ * @settings_only: stop at the first empty line. */
+void doctor_run(char **argv, bool settings_only, char *out, size_t size);
+
+/* ---- check_platform.c ------------------------------------------------------------------------ */
+
+void doctor_platform(struct doctor *d);
 
 /* ---- check_host.c ---------------------------------------------------------------------------- */
 
