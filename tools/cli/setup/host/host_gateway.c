@@ -5,6 +5,7 @@
 
 #include "raftstore/base/address.h"
 
+#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -67,6 +68,21 @@ int host_read_gateway(struct config_file *ret)
 
 /* ---- HTTPS ----------------------------------------------------------------------------------- */
 
+/* Return true if one of the comma-separated names has an IPv6 address, and this host has IPv6. */
+static bool needs_ipv6(const char *names)
+{
+    const struct addrinfo hints = {.ai_family = AF_INET6, .ai_flags = AI_ADDRCONFIG};
+    AUTO_FREE char *copy = xstrdup(names);
+    bool is_found = strchr(names, ':') != NULL;
+    for (char *rest = copy, *name; !is_found && (name = strsep(&rest, ",")) != NULL;) {
+        struct addrinfo *list;
+        is_found = !address_host_is_loopback(name) && getaddrinfo(name, NULL, &hints, &list) == 0;
+        if (is_found)
+            freeaddrinfo(list);
+    }
+    return is_found;
+}
+
 /* Choose the listening address.  Return: false if it is the configured one. */
 static bool choose_address(const struct config_file *config,
                            const char *names,
@@ -77,7 +93,7 @@ static bool choose_address(const struct config_file *config,
     bool is_new = listen == NULL || address_parse(listen, ret) < 0 || address_is_loopback(ret);
     if (is_new)
         *ret = (struct address){.host = "0.0.0.0", .port = HTTPS_PORT};
-    if (strchr(names, ':') != NULL && strcmp(ret->host, "0.0.0.0") == 0) {
+    if (strcmp(ret->host, "0.0.0.0") == 0 && needs_ipv6(names)) {
         *ret = (struct address){.host = "::", .port = ret->port};
         is_new = true;
     }

@@ -19,6 +19,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <linux/in6.h>
 #include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -66,7 +67,9 @@ static int fail_dial(const struct join *j, int status)
             "connection to %s refused: the join token has expired, or 'holdfast cluster serve' is "
             "not running there.  Create a new token with 'holdfast cluster invite %s' on %s",
             j->inviter, identity_kind_name(j->token.kind), host);
-    if (status == UV_ETIMEDOUT || status == UV_EHOSTUNREACH || status == UV_ENETUNREACH)
+    /* On IPv6, a firewall's rejection gives EACCES. */
+    if (status == UV_EACCES || status == UV_ETIMEDOUT || status == UV_EHOSTUNREACH ||
+        status == UV_ENETUNREACH)
         return cli_fail(
             EXIT_UNAVAILABLE,
             "%s does not respond: check that no firewall blocks port %u and that %s is running",
@@ -76,13 +79,30 @@ static int fail_dial(const struct join *j, int status)
                     j->inviter, resolver_error_text(status));
 }
 
+/* With privacy extensions, an IPv6 connection has a temporary local address, which expires within days.
+ * Replace it with the stable address for the same peer. */
+static void prefer_stable_address(int connection, struct sockaddr_storage *own)
+{
+    struct sockaddr_in6 peer;
+    socklen_t size = sizeof peer;
+    int preference = IPV6_PREFER_SRC_PUBLIC;
+    int fd = own->ss_family == AF_INET6 ? socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0) : -1;
+    if (fd < 0)
+        return;
+    if (getpeername(connection, (struct sockaddr *)&peer, &size) == 0 &&
+        setsockopt(fd, IPPROTO_IPV6, IPV6_ADDR_PREFERENCES, &preference, sizeof preference) == 0 &&
+        connect(fd, (const struct sockaddr *)&peer, size) == 0)
+        (void)getsockname(fd, (struct sockaddr *)own, &size);
+    (void)close(fd);
+}
+
 /* Connect to the join server.  Return: an exit code; errors are printed.
  *
  * @ret_near: receives the local address of the connection, which the caller frees. */
 static int dial(const struct join *j, int *ret_fd, char **ret_near)
 {
     struct dial d = {.fd = -1};
-    struct sockaddr_storage own;
+    struct sockaddr_storage own = {0};
     socklen_t size = sizeof own;
     char near[INET6_ADDRSTRLEN + 1];
     struct connector *r =
@@ -95,8 +115,10 @@ static int dial(const struct join *j, int *ret_fd, char **ret_near)
     if (d.status != 0)
         return fail_dial(j, d.status);
     *ret_fd = d.fd;
-    if (getsockname(d.fd, (struct sockaddr *)&own, &size) == 0 &&
-        getnameinfo((const struct sockaddr *)&own, size, near, sizeof near, NULL, 0,
+    if (getsockname(d.fd, (struct sockaddr *)&own, &size) < 0)
+        return EXIT_DONE;
+    prefer_stable_address(d.fd, &own);
+    if (getnameinfo((const struct sockaddr *)&own, size, near, sizeof near, NULL, 0,
                     NI_NUMERICHOST) == 0)
         *ret_near = xstrdup(near);
     return EXIT_DONE;
