@@ -8,6 +8,7 @@
 # Every process that can read the instance's user data can use the tokens. Prefer a secret store if you have one.
 write_files:
   - path: /run/holdfast-tokens
+    defer: true # A reboot before the last stage would empty /run.
     permissions: "0600"
     content: |
       TOKEN-OF-NODE-1

@@ -62,6 +62,7 @@ def instances_join_lock_and_vanish(op, count):
     for i in range(count):
         op.machines["spare"].write("/var/lib/cloud/data/instance-id", f"i-{i}\n")
         for file in config["write_files"]:
+            check(file.get("defer") or not file["path"].startswith("/run/"), "a reboot would remove the tokens")
             op.type("spare", f"echo '{file['content']}' >{file['path']}")
         op.type("spare", "\n".join(config["runcmd"]))
         op.type("spare", f"flock /locks/job grep -x host=i-{i} /locks/job && "
