@@ -96,7 +96,8 @@ struct peers {
     unsigned n_opening; /* Tunnels in their handshake. */
     unsigned n_inlinks;
     unsigned n_links;
-    uint32_t level; /* Feature level that this node advertises. */
+    int64_t wall_ms; /* This node's wall clock minus its boot clock, as its peers know it. */
+    uint32_t level;  /* Feature level that this node advertises. */
     bool level_held;
     /* Number of non-member nodes that have connected for the first time since startup. */
     unsigned n_strangers;
