@@ -71,9 +71,10 @@ struct control_handle {
     /* For a directory below `.holdfast/locks`: the last fetched page of its listing, or NULL.
      * Owned. */
     struct control_page *page;
-    struct buf text; /* Content captured by the read at offset 0, and served to later offsets. */
-    bool has_text;   /* `text` is valid. */
-    uint64_t node;   /* FUSE node ID; 0 if the handle was opened by version 0.2.0. */
+    struct buf text;    /* Content captured by the read at offset 0, and served to later offsets. */
+    bool has_text;      /* `text` is valid. */
+    bool has_lost_text; /* A previous daemon may have served a text that was too large to save. */
+    uint64_t node;      /* FUSE node ID; 0 if the handle was opened by version 0.2.0. */
     /* The copy of the file's text that serves sendfile(2) and splice(2), shared by the inode's open
      * handles; NULL if this handle does not use it. */
     struct report_snapshot *snapshot;

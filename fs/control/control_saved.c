@@ -15,7 +15,7 @@
 #define LAST_BYTES 8192u
 
 /* The list of sessions can exceed a record, which would prevent every later restart.  A text that
- * does not fit is not saved, and the next daemon generates it again. */
+ * does not fit is not saved, and its reader must start again. */
 #define TEXT_BYTES_MAX (RECORD_BYTES_MAX - 4096u)
 
 /* ---- Saving ---- */
@@ -120,6 +120,7 @@ static bool take_handle(void *arg, const ProtobufCMessage *message, uint64_t pla
     h->saved.place = place;
     buf_add(&h->text, m->text.data, m->text.len);
     h->has_text = m->has_text;
+    h->has_lost_text = m->file == CONTROL_SESSIONS && !m->has_text;
     h->reader.next = m->next;
     h->reader.shift = m->shift;
     h->reader.mid_line = m->mid_line;

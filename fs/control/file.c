@@ -173,6 +173,8 @@ void control_read(fuse_req_t req, struct control_handle *h, size_t size, off_t o
         control_events_read(req, h, size, off);
     } else if (off != 0 && h->has_text) {
         control_reply_text(req, &h->text, size, off);
+    } else if (off != 0 && h->has_lost_text) {
+        (void)fs_reply_err(req, ESTALE);
     } else if (h->file == CONTROL_METRICS) {
         h->text.size = 0;
         h->has_text = true;

@@ -1,5 +1,6 @@
 """Large tasks stay within the mount's limits on a turn, on queries in flight and on a saved record."""
 import contextlib
+import errno
 import fcntl
 import os
 import select
@@ -7,7 +8,7 @@ import threading
 import time
 from pathlib import Path
 
-from cluster import wait_for
+from cluster import expect_errno, wait_for
 from fs_control import control
 from fs_crowds import CREATE, number_in
 from fs_fence_scope import Shell, hosts_with_files
@@ -117,4 +118,5 @@ def test_locks_survive_a_crash_while_the_list_of_sessions_exceeds_a_record():
             assert len(os.read(reader, 8 << 20)) > 2 << 20
             kill(m)
             os.fsync(holder)
+            expect_errno(errno.ESTALE, lambda: os.pread(reader, 4096, 1 << 20), "continuing the old list")
             assert os.pread(reader, 8 << 20, 0).count(b"\n") > n_sessions
