@@ -17,6 +17,16 @@ static void add_folded(struct buf *out, struct bytes text)
     buf_add(out, " ", 1);
 }
 
+/* A node does not know the mount points, so any leading directories of an absolute path can be one. */
+static bool is_path_on_mount(const char *word, const char *name)
+{
+    for (const char *at = word[0] == '/' ? word : NULL; at != NULL; at = strchr(at, '/')) {
+        if (*++at != '\0' && strncmp(name, at, strlen(at)) == 0)
+            return true;
+    }
+    return false;
+}
+
 bool history_record_has_words(const Hf__HoldRecord *m, struct bytes words)
 {
     if (words.size == 0 || words.size > HISTORY_FIND_BYTES_MAX)
@@ -31,7 +41,8 @@ bool history_record_has_words(const Hf__HoldRecord *m, struct bytes words)
     buf_add(&all, "", 1);
     for (char *rest = (char *)all.data + size; is_found && rest != NULL;) {
         const char *word = strsep(&rest, " ");
-        is_found = memmem(all.data, size, word, strlen(word)) != NULL;
+        is_found = memmem(all.data, size, word, strlen(word)) != NULL ||
+                   is_path_on_mount(word, (const char *)all.data);
     }
     buf_deinit(&all);
     return is_found;
