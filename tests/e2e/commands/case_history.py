@@ -97,6 +97,9 @@ def server_filters_the_records(g):
         return [row["lock_id"] for row in g.get("/history?" + query).json["records"]]
 
     equal(names("find=WHY+jobs"), ["jobs/a"], "the holds with both words")
+    for path in "/locks/jobs/a", "/mnt/cluster/locks/jobs/", "/jobs/a":
+        equal(names(f"find={path}"), ["jobs/a"] * 2, f"the holds of the path {path}")
+    equal(names("find=/locks/jobs/x") + names("find=locks/jobs/a"), [], "the holds of other paths")
     equal(names("jobs=latest"), ["retried", "hangs", "deploy/.holdfast", "deploy/web", "jobs/a"], "the jobs")
     equal(names("jobs=all&find=hangs"), ["hangs"] * 2, "the runs")
     equal(names("jobs=all&path=busy") + names("since=1w&until=yesterday"), [], "other holds, and older ones")

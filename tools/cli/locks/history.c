@@ -9,13 +9,15 @@
 #include <stdlib.h>
 #include <time.h>
 
-#define ROWS_DEFAULT 1000u
+#define ROWS_DEFAULT   1000u
+#define NARROW_COLUMNS 120u /* Up to this width, a terminal gets short times. */
 
 struct history_listing {
     struct cli *cli;
     Hf__Query query;
     uint64_t n_left; /* Rows that --limit still allows. */
     bool more;
+    bool has_other_paths; /* A record has another path than the query. */
     uint64_t complete_since_ns;
     int code;
     json_t *result, *rows; /* With --json. */
@@ -33,6 +35,20 @@ static const char *text_of_time(uint64_t wall_ms, char out[32])
     return out;
 }
 
+static bool is_narrow(void)
+{
+    return stdout_width() != 0 && stdout_width() <= NARROW_COLUMNS;
+}
+
+static const char *text_of_start(uint64_t wall_ms, char out[32])
+{
+    struct tm tm;
+    if (is_narrow() && localtime_r(&(time_t){(time_t)(wall_ms / 1000)}, &tm) != NULL &&
+        strftime(out, 32, "%m-%d %H:%M", &tm) != 0)
+        return out;
+    return text_of_time(wall_ms, out);
+}
+
 static void add_duration(struct table *t, uint64_t ms)
 {
     char text[32];
@@ -44,7 +60,7 @@ static void add_ending(struct table *t, const Hf__HoldRecord *r)
     struct buf text = BUF_INIT;
     /* The lease of --at-least is meant to run out. */
     bool is_finished = r->ending == LOCK_ENDING_EXPIRED && r->outcome != LOCK_OUTCOME_UNKNOWN &&
-                       !wire_record_failed(r);
+                       r->outcome != LOCK_OUTCOME_EXITED + EXIT_LOST;
     buf_printf(&text, "%s%s", is_finished ? "finished" : wire_ending_name(r->ending),
                r->broken_by.len > 0 ? " by " : "");
     buf_add(&text, r->broken_by.data, r->broken_by.len);
@@ -73,7 +89,7 @@ static void add_record(struct table *t, const Hf__HoldRecord *r)
     char start[32];
     struct holder holder = holder_of_record(r);
     table_add(t, pack_bytes(r->path));
-    table_add(t, bytes_str(text_of_time(r->start_ns / NS_PER_MS, start)));
+    table_add(t, bytes_str(text_of_start(r->start_ns / NS_PER_MS, start)));
     add_duration(t, (r->end_ns - r->start_ns) / NS_PER_MS);
     add_duration(t, r->waited_ns / NS_PER_MS);
     add_ending(t, r);
@@ -149,6 +165,8 @@ static void on_page(void *arg, const struct client_reply *reply)
     l->more = page->cursor != 0 || n > l->n_left;
     l->query.token = page->cursor;
     for (size_t i = 0; i < n && l->n_left > 0; i++, l->n_left--) {
+        l->has_other_paths |= l->query.summary || !bytes_equal(pack_bytes(page->records[i]->path),
+                                                               pack_bytes(l->query.path));
         if (l->cli->json)
             (void)json_array_append_new(l->rows, l->query.summary ? totals_json(page->totals[i])
                                                                   : record_json(page->records[i]));
@@ -162,16 +180,18 @@ static void on_page(void *arg, const struct client_reply *reply)
 
 static int print_listing(struct history_listing *l)
 {
-    static const struct table_fit record_fits[] = {
-        {.min_width = 20, .cut = TEXT_CUT_BEGINNING},                         /* PATH */
-        {.drop_order = 6},                                                    /* START */
-        {.drop_order = 4},                                                    /* HELD */
-        {.drop_order = 3},                                                    /* WAITED */
-        {.min_width = 48},                                                    /* END */
-        {0},                                                                  /* JOB */
-        {.min_width = 14, .drop_order = 5, .cut = TEXT_CUT_BEFORE_LAST_WORD}, /* HOLDER */
-        {.drop_order = 1},                                                    /* TOKEN */
-        {.min_width = 12, .drop_order = 2},                                   /* NOTE */
+    unsigned path_order = l->has_other_paths || !is_narrow() ? 0 : 3;
+    const struct table_fit record_fits[] = {
+        {.min_width = 16, .drop_order = path_order, .cut = TEXT_CUT_BEGINNING}, /* PATH */
+        {.drop_order = 7},                                                      /* START */
+        {.drop_order = 5},                                                      /* HELD */
+        {.drop_order = 4},                                                      /* WAITED */
+        {.min_width = is_narrow() ? 8 : 48, .drop_order = 6},                   /* END */
+        {0},                                                                    /* JOB */
+        {.min_width = (unsigned)(stdout_width() / 4),
+         .cut = TEXT_CUT_BEFORE_LAST_WORD}, /* HOLDER */
+        {.drop_order = 1},                  /* TOKEN */
+        {.min_width = 12, .drop_order = 2}, /* NOTE */
     };
     static const struct table_fit totals_fits[5] = {{.min_width = 20, .cut = TEXT_CUT_BEGINNING}};
     char since[32];
@@ -184,6 +204,13 @@ static int print_listing(struct history_listing *l)
     buf_printf(
         &l->footer, "The history is complete since %s.\n",
         text_of_time(l->complete_since_ns / NS_PER_MS + (l->footer.size > 0 ? 999 : 0), since));
+    if (l->table.n_cells == l->table.n_columns && l->query.path.len > 0) {
+        bool is_filtered = l->query.failed || l->query.since_ns != 0 || l->query.until_ns != 0;
+        buf_printf(&l->footer, "No hold of ");
+        text_add(&l->footer, pack_bytes(l->query.path));
+        buf_printf(&l->footer, " %s; 'holdfast history --summary' lists the known names.\n",
+                   is_filtered ? "matches" : "is recorded");
+    }
     if (l->more)
         buf_printf(&l->footer, "More rows follow: raise --limit, or narrow the query.\n");
     (void)printf("\n%.*s", (int)l->footer.size, (const char *)l->footer.data);

@@ -230,7 +230,7 @@ static int fail(struct run *r)
         return run_fail_status(cli, outcome->status, outcome->text);
     if (run_is_pool(r) && !is_busy(outcome) && outcome->path_index < r->n_words)
         return cli_fail_code(outcome, "run", r->words[outcome->path_index]);
-    if (r->waits && is_busy(outcome))
+    if ((r->waits || (!r->opt->quiet && !run_is_pool(r))) && is_busy(outcome))
         run_report_give_up(r);
     char *names = run_names(r);
     int code = is_busy(outcome) ? fail_busy(r, names) : cli_fail_code(outcome, "run", names);

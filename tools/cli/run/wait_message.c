@@ -6,6 +6,7 @@
 
 #include "raftstore/base/lock_name.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #define POOL_HOLDERS_MAX 4u
@@ -48,6 +49,21 @@ static void print_waiting(const struct run *r, unsigned i, struct bytes held, co
     buf_deinit(&text);
 }
 
+/* Replace the owner string in the result of a refused attempt with the text of `ls`. */
+static void name_holder(struct run *r, const Hf__Hold *h)
+{
+    struct holder holder = holder_of_hold(h);
+    struct buf text = BUF_INIT, escaped = BUF_INIT;
+    if (holder_chose_owner(&holder) && holder_is_process(&holder))
+        buf_printf(&text, "%.*s, ", (int)h->owner.len, (const char *)h->owner.data);
+    holder_describe(&text, &holder);
+    text_add(&escaped, buf_bytes(&text));
+    (void)snprintf(r->outcome.holder, sizeof r->outcome.holder, "%.*s", (int)escaped.size,
+                   (const char *)escaped.data);
+    buf_deinit(&text);
+    buf_deinit(&escaped);
+}
+
 /* Print the first hold on `node` that blocks a requested lock.  Return: true if there is one. */
 static bool print_holder(struct run *r, const Hf__Node *node)
 {
@@ -62,7 +78,10 @@ static bool print_holder(struct run *r, const Hf__Node *node)
             /* The grant may have been slow, and have overtaken the query. */
             if (bytes_equal(pack_bytes(node->holds[k]->owner), bytes_str(r->owner)))
                 continue;
-            if (node->holds[k]->token != r->shown_token) /* One hold may block several locks. */
+            if (r->wait_prefix == NULL)
+                name_holder(r, node->holds[k]);
+            else if (node->holds[k]->token !=
+                     r->shown_token) /* One hold may block several locks. */
                 print_waiting(r, i, held, node->holds[k]);
             r->shown_token = node->holds[k]->token;
             return true;
@@ -114,6 +133,7 @@ void run_on_waiting(uv_timer_t *timer)
 void run_report_give_up(struct run *r)
 {
     (void)uv_timer_stop(&r->message_timer);
-    query_holders(r, "gave up waiting for");
+    query_holders(r, r->waits ? "gave up waiting for" : NULL);
+    r->waits = true;
     (void)cli_run_for(r->cli, &r->has_holders, GIVE_UP_MS);
 }

@@ -168,13 +168,13 @@ static json_t *status_quotas_json(const Hf__Counts *counts)
     return all;
 }
 
-/* Print one line for each quota with non-zero usage. */
+/* Print one line for each quota of which a user has used a tenth.  The largest user comes first. */
 static void status_quotas_print(const Hf__Counts *counts)
 {
     for (size_t i = 0; i < counts->n_quotas; i++) {
         const Hf__Quota *q = counts->quotas[i];
         struct buf users = BUF_INIT;
-        if (q->n_users == 0)
+        if (q->n_users == 0 || q->users[0]->used < q->quota / 10)
             continue;
         for (size_t j = 0; j < q->n_users; j++) {
             buf_printf(&users, "%s%" PRIu64 " by ", j > 0 ? ", " : "", q->users[j]->used);

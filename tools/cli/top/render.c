@@ -379,7 +379,10 @@ static bool print_row(void *arg, const struct top_row *row)
     table_add(t, bytes_of(row->lock->path, row->lock->size));
     for (enum top_column c = COLUMN_STATE; c < COLUMN_WHO; c++)
         table_add(t, bytes_str(row->texts[c]));
-    table_add(t, row->who);
+    /* As in `ls`, a script gets the owner string.  A person cannot read a generated one. */
+    bool shows_holder = stdout_width() > 0 && row->party != NULL && row->party->holder != NULL &&
+                        !row->party->chose_owner;
+    table_add(t, shows_holder ? bytes_str(row->party->holder) : row->who);
     table_add(t, row->note);
     return true;
 }
@@ -389,12 +392,18 @@ void top_view_print(const struct top_view *v,
                     const struct top_frame_info *info)
 {
     static const char *const columns[] = {"LOCK", "STATE", "FOR", "LEFT", "WHO", "NOTE"};
+    static const struct table_fit fits[] = {{.min_width = 16, .cut = TEXT_CUT_BEGINNING},
+                                            {0},
+                                            {.drop_order = 3},
+                                            {.drop_order = 2},
+                                            {.min_width = 24, .cut = TEXT_CUT_BEFORE_LAST_WORD},
+                                            {.min_width = NOTE_MIN, .drop_order = 1}};
     struct table t;
     (void)printf("%s\nheld: %llu   waiting: %llu\n\n", info->health, (unsigned long long)b->n_held,
                  (unsigned long long)b->n_waiting);
     table_init(&t, 6, columns);
     for (size_t i = 0; i < v->n; i++)
         (void)visit_lock(v->order[i], info, SIZE_MAX, print_row, &t);
-    table_print(&t);
+    table_print_fitted(&t, fits);
     table_deinit(&t);
 }
