@@ -63,9 +63,11 @@ def canary_has_the_policy_of_the_overlay():
     def has_served():
         response = workers.request(token, "acquire", lock_id="payments/canary", owner_id="a", ttl=1)
         assert response.get("lock_acquired"), response
-        return "payments/canary" in sh("kubectl -n holdfast logs deployment/holdfast-gateway-canary")
+        # A gateway logs only the requests that it denies.
+        assert workers.request(token, "acquire", lock_id="other/canary", owner_id="a", ttl=1) == {"status": 403}
+        return sh("kubectl -n holdfast logs deployment/holdfast-gateway-canary").count("other/canary") >= 3
 
-    wait_for("the canary to serve a request", has_served)
+    wait_for("the canary to serve requests", has_served)
     sh(remove)
     workers.holder("http")
 
