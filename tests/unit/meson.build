@@ -370,7 +370,18 @@ replica_test_support = static_library(
   c_args: '-DREPLICA_TEST',
   dependencies: [replica_deps, cmocka_dep],
 )
-foreach name : ['replica', 'replica_guard', 'replica_members', 'replica_queue', 'replica_sick']
+foreach name : [
+  'replica',
+  'replica_apply',
+  'replica_digests',
+  'replica_guard',
+  'replica_input',
+  'replica_members',
+  'replica_queue',
+  'replica_reads',
+  'replica_sick',
+  'replica_snapshots',
+]
   test(
     name,
     executable(
