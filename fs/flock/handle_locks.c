@@ -10,7 +10,7 @@ static bool has_used_ended_lease(const struct handle *h)
     if (lease == NULL)
         return false;
     LIST_FOREACH(l, &lease->lockers, in_lease) {
-        if (lock_owner_has_used(l, h) && !lease_is_live(lease))
+        if (lock_owner_has_used(l, h) && !lease_check(lease))
             return true;
     }
     return false;
@@ -19,7 +19,7 @@ static bool has_used_ended_lease(const struct handle *h)
 bool handle_lost(const struct handle *h)
 {
     struct lock_owner *l;
-    if (h->lost || (handle_lease(h) != NULL && !lease_is_live(h->lease)))
+    if (h->lost || (handle_lease(h) != NULL && !lease_check(h->lease)))
         return true;
     /* The cluster has either the lease or the lock, so both must be valid. */
     if (referent_is(h, REFERENT_CONVERTING) &&

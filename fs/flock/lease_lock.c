@@ -38,7 +38,7 @@ struct lease *lease_lock_find_lease(const struct handle *h, uid_t uid, struct pr
     struct lease *lease = handle_lease(h);
     /* The holder may have renamed another file over the one that it has open. */
     if (lease != NULL && (target.file_id == 0 || target.file_id == lease->file_id))
-        return lease->use == LEASE_PINNED && lease_is_live(lease) ? lease : NULL;
+        return lease->use == LEASE_PINNED && lease_check(lease) ? lease : NULL;
     return find_pinned(h->fs, &target, uid, process);
 }
 
@@ -241,7 +241,7 @@ bool lease_lock_begin(struct lock_request *r)
     if (r->want.mode == RANGE_NONE) {
         unlock(r);
         lock_request_finish(r, 0);
-    } else if (r->handle->lost || !lease_is_live(lease)) {
+    } else if (r->handle->lost || !lease_check(lease)) {
         lock_request_finish(r, ESTALE);
     } else {
         lock(r, lease);

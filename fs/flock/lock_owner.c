@@ -430,7 +430,7 @@ bool lock_owner_holds(const struct lock_owner *l)
 bool lock_owner_check(struct lock_owner *l)
 {
     if (l->adopted != NULL)
-        return lease_is_live(l->adopted);
+        return lease_check(l->adopted);
     /* An owner without ranges is valid unless it, or the owner that shares its hold, has lost its
      * locks. */
     if (l->ranges.n == 0)

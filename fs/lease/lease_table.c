@@ -260,15 +260,25 @@ bool lease_is_over(const struct lease *h)
            clock_boot_ns(clock_system()) >= client_lease_deadline_boot_ns(h->deadline);
 }
 
-bool lease_is_live(struct lease *h)
+static bool is_live(const struct lease *h)
 {
-    if (h->state != LEASE_LIVE)
-        return false;
-    if (!lease_is_over(h))
-        return true;
+    return h->state == LEASE_LIVE && !lease_is_over(h);
+}
+
+/* Do the work of the deadline timer, which is late. */
+static void expire_now(struct lease *h)
+{
     lease_ref(h);
     client_lease_ended(h->deadline, LOCK_EXPIRED);
     lease_unref(h);
+}
+
+bool lease_check(struct lease *h)
+{
+    if (is_live(h))
+        return true;
+    if (h->state == LEASE_LIVE)
+        expire_now(h);
     return false;
 }
 
@@ -288,8 +298,8 @@ static struct lease *newest_live(const struct lease_table *t, const char *path)
 struct lease *leases_find_live(const struct lease_table *t, const char *path)
 {
     struct lease *h;
-    while ((h = newest_live(t, path)) != NULL && !lease_is_live(h))
-        ; /* lease_is_live() has ended the expired lease and may have freed the path entry. */
+    while ((h = newest_live(t, path)) != NULL && !lease_check(h))
+        ; /* lease_check() has ended the expired lease and may have freed the path entry. */
     return h;
 }
 

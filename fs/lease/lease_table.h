@@ -189,12 +189,12 @@ void leases_end_earlier(const struct lease *newest);
 /* Stop tracking all leases without releasing them.  Call before closing the client. */
 void leases_close(struct lease_table *t);
 
-/* Return true if the lease has ended, or its local deadline has passed. */
+/* Return true if the lease has ended, or its local deadline has passed.  Changes nothing. */
 bool lease_is_over(const struct lease *h);
 
-/* Return whether the lease is held at this instant.  The deadline timer may be late, so this reads
- * the clock and ends an expired lease, which frees it if it has no references. */
-bool lease_is_live(struct lease *h);
+/* End the lease if its deadline has passed, and return whether it is still held.  Call this before
+ * acting for the lease.  Ending it can signal its job, and frees it if it has no references. */
+bool lease_check(struct lease *h);
 
 /* Return the lease with this token, or NULL if the mount does not know it. */
 struct lease *leases_find(const struct lease_table *t, uint64_t token);

@@ -1,24 +1,17 @@
-#include "fs/ops/lease_renew_release.h"
-
+/* Finds the hold that a request means, and decides whether the caller may change it. */
 #include "fs/attr/attr.h"
 #include "fs/cluster/cluster_rpc.h"
-#include "fs/cluster/errno_table.h"
-#include "fs/cluster/pending_commands.h"
 #include "fs/compat/core/features.h"
 #include "fs/file/name_access.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
-#include "raftstore/base/log.h"
+#include "fs/ops/lease_change_internal.h"
 #include "raftstore/base/protocol.h"
-#include "raftstore/client/resume.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
-#include <stdlib.h>
-
-static struct lease *lease_change_hold(struct lease_change *a);
 
 const struct lease *lease_change_find_former(const struct fuse_request *r,
                                              const struct target *target)
@@ -34,310 +27,13 @@ const struct lease *lease_change_find_former(const struct fuse_request *r,
     return leases_find_former(leases, target->path, r->caller.uid, &caller);
 }
 
-/* Return the ended lease that a written `renew` or `keep` is meant for, or NULL. */
-static const struct lease *former_lease(const struct lease_change *a)
+const struct lease *lease_change_former_lease(const struct lease_change *a)
 {
     const struct handle *h = a->lock_owner != NULL ? a->lock_owner->handle : NULL;
     if (!a->command.pins)
         return NULL;
     return h != NULL && h->lease != NULL ? h->lease
                                          : lease_change_find_former(&a->request, &a->target);
-}
-
-void lease_change_log_file(const struct fuse_request *r, const char *path)
-{
-    LOG_WARN_LIMITED(
-        "cannot renew a lease: it became an ordinary file, because it was locked or its mode was "
-        "set "
-        "before its first command; remove the file, and let the program write renew or keep to the "
-        "descriptor that creates the lease, or run .NET with DOTNET_SYSTEM_IO_DISABLEFILELOCKING=1",
-        "path=%s pid=%d", log_quote(bytes_str(path)), r->caller.pid);
-}
-
-static void lease_change_done(struct lease_change *a, int error)
-{
-    const struct lease *former =
-        error == ENOENT || error == EPERM || error == ESTALE ? former_lease(a) : NULL;
-    if (former != NULL && former->left && !former->lost)
-        lease_change_log_file(&a->request, a->path);
-    /* A holder's release continues in the background even if it timed out before it was sent. */
-    if (error == ETIMEDOUT && a->command.verb == COMMAND_RELEASE &&
-        fuse_request_waiting(&a->request) && lease_change_hold(a) != NULL &&
-        a->lease->state == LEASE_LIVE && (a->by_handle || fuse_request_owns(&a->request, a->lease)))
-        cluster_release(a->request.fs, a->path, a->token);
-    a->on_done(a, error);
-    fuse_request_reply_errno(&a->request, error); /* No effect if on_done() has replied. */
-    if (a->lease != NULL && a->command.verb == COMMAND_RENAME)
-        leases_moving(a->lease, NULL);
-    if (a->lease != NULL)
-        lease_unref(a->lease);
-    if (a->lock_owner != NULL)
-        lock_owner_unref(a->lock_owner);
-    buf_deinit(&a->note);
-    buf_deinit(&a->credentials);
-    free(a->to);
-    target_free(&a->target);
-    free(a);
-}
-
-/* Return true for RENAME and LINK, which take two paths. */
-static bool has_two_paths(const struct lease_change *a)
-{
-    return a->command.verb == COMMAND_RENAME || a->command.verb == COMMAND_LINK;
-}
-
-/* Return true if the command must find its hold under any name, even if the hold is being renamed.
- * A command that removes a name applies only to that name. */
-static bool follows_rename(const struct lease_change *a)
-{
-    bool changes = a->command.verb == COMMAND_RENEW || a->command.verb == COMMAND_KEEP ||
-                   a->command.verb == COMMAND_NOTE;
-    return a->by_handle || (a->lease != NULL && a->command.token == 0 && changes);
-}
-
-static enum errno_context context_of(const struct lease_change *a)
-{
-    if (a->command.token != 0)
-        return ERRNO_BY_TOKEN;
-    if (a->by_handle)
-        return ERRNO_BY_HANDLE;
-    switch (a->command.verb) {
-    case COMMAND_RELEASE:
-        return ERRNO_RELEASE;
-    case COMMAND_RENAME:
-        return ERRNO_RENAME;
-    case COMMAND_LINK:
-        return ERRNO_LINK;
-    default:
-        return ERRNO_CHANGE;
-    }
-}
-
-/* Return the process to which a `keep` ties a lease of this mount; PID 0 if it has no owner. */
-static struct process_id keeper_of(const struct lease_change *a, const struct lease *h)
-{
-    if (a->others)
-        return a->lineage.ids[0];
-    return lease_job_is_kept_by(h, a->request.caller.uid, &a->lineage)
-               ? h->holder->id
-               : leases_successor(&a->request.fs->leases, h);
-}
-
-/* Start renewing the lease automatically, for the `keep` command. Renewal lasts as long as the
- * process that controlled the lease at the time of the request or, if there was none, as long as
- * the caller. */
-static int lease_change_keep(struct lease_change *a)
-{
-    struct fs *fs = a->request.fs;
-    bool known = a->holder.pid != 0;
-    struct process_id process = known ? a->holder : leases_successor(&fs->leases, a->lease);
-    if (process.pid == 0 && a->lineage.n > 0)
-        process = a->lineage.ids[0];
-    int r = process.pid != 0 ? auto_renew_for_process(a->lease, process) : -ESRCH;
-    if (r == 0 && a->others)
-        lease_job_move(a->lease, a->request.caller.uid, &a->lineage);
-    if (r != -ESRCH || !known || a->others)
-        return r == -ESRCH ? EPERM : -r;
-    cluster_release(fs, a->path, a->token); /* The process has already exited. */
-    return ESTALE;
-}
-
-/* Return the local lease that the command acts on, or NULL. Caches it in a->lease. */
-static struct lease *lease_change_hold(struct lease_change *a)
-{
-    if (a->lease != NULL)
-        return a->lease;
-    struct lease *h = leases_find(&a->request.fs->leases, a->token);
-    if (h == NULL ||
-        strcmp(h->at->path, a->path) != 0) /* A token is valid only for its own path. */
-        return NULL;
-    lease_ref(h);
-    a->lease = h;
-    return h;
-}
-
-/* Apply a successful renewal to the local lease. Return: 0 or a positive errno. */
-static int lease_change_renewed(struct lease_change *a, const struct client_result *r)
-{
-    struct fs *fs = a->request.fs;
-    uint64_t ttl_ms = r->result->ttl_ms;
-    if (a->lease == NULL && a->command.verb == COMMAND_KEEP) {
-        a->lease = leases_add(&fs->leases, a->path, a->token, a->request.caller.uid, &a->lineage,
-                              ttl_ms, r->deadline_boot_ns);
-        a->lease->parent_id = a->target.parent_id;
-        a->lease->use = a->is_exclusive ? LEASE_PINNED : LEASE_SHARED;
-    }
-    if (a->lease == NULL) /* An untracked lease, acquired through another daemon. */
-        return r->deadline_boot_ns > clock_boot_ns(clock_system()) ? 0 : ESTALE;
-    leases_renewed(a->lease, client_lease_start_ns(r->result->deadline_ns, ttl_ms), ttl_ms,
-                   r->deadline_boot_ns);
-    if (a->lease->state != LEASE_LIVE) {
-        /* This mount gave up the lease while the renewal was in flight, so release it in the
-         * cluster.  A lease with a grace period must expire instead, because its holder may still
-         * be running. */
-        if (a->lease->state == LEASE_ENDED && a->lease->grace_ms == 0)
-            cluster_release(fs, a->path, a->token);
-        return ESTALE;
-    }
-    if (!lease_is_live(a->lease)) /* The lease expired before the response arrived. */
-        return ESTALE;
-    if (fuse_request_waiting(&a->request))
-        lease_job_renewed(a->lease, a->request.caller.uid, (uint32_t)a->request.caller.pid);
-    return a->command.verb == COMMAND_KEEP ? lease_change_keep(a) : 0;
-}
-
-/* Handle a release that the cluster did not confirm. If the release may have taken effect, the
- * lease is unusable, so the release is retried in the background. Otherwise the lease stays
- * valid. */
-static void lease_change_release_failed(struct lease_change *a, const struct client_result *r)
-{
-    if (a->lease == NULL)
-        return;
-    if (r->status == -ETIMEDOUT && a->others)
-        lease_report(a->lease, loss_cause(LOSS_RELEASED));
-    if (r->status == -ETIMEDOUT)
-        cluster_release(a->request.fs, a->path, a->token);
-    else
-        leases_not_released(a->lease);
-}
-
-/* Report the outcome of a renewal that shortens the TTL to the lease table. */
-static void lease_change_shortened(struct lease_change *a, const struct client_result *r)
-{
-    enum client_lease_outcome outcome = CLIENT_LEASE_NOT_RENEWED;
-    if (r->status != 0)
-        outcome = CLIENT_LEASE_UNKNOWN;
-    else if (r->result->code == LOCK_OK)
-        outcome = CLIENT_LEASE_RENEWED;
-    if (a->shortens)
-        leases_shortened(a->lease, outcome);
-    a->shortens = false;
-}
-
-static void on_result(void *arg, const struct client_result *r)
-{
-    struct lease_change *a = arg;
-    struct lease *h = lease_change_hold(a);
-    bool is_release = a->command.verb == COMMAND_RELEASE;
-    a->result = r;
-    if (r->status != 0) {
-        if (is_release)
-            lease_change_release_failed(a, r);
-        lease_change_shortened(a, r);
-        /* The release of a flock or fcntl lock continues in the background. */
-        lease_change_done(a, a->unlocks ? ETIMEDOUT : errno_of_status(r->status));
-        return;
-    }
-    uint32_t code = r->result->code;
-    int error = errno_of_code(context_of(a), code);
-    bool gone = code == LOCK_NOT_HELD || code == LOCK_NOT_OWNER;
-    if (gone && !follows_rename(a) && a->lease != NULL &&
-        strcmp(a->lease->at->path, a->path) != 0) {
-        /* The lease was renamed concurrently, and the request applies only to the old path. */
-        if (is_release)
-            leases_not_released(a->lease);
-        lease_change_shortened(a, r);
-        lease_change_done(a, error);
-        return;
-    }
-    if (error == 0 && is_release && h != NULL) {
-        lease_end(h, loss_cause(LOSS_NONE));
-    } else if (is_release && !gone) {
-        lease_change_release_failed(a, r);
-    } else if (error == 0 &&
-               (a->command.verb == COMMAND_RENEW || a->command.verb == COMMAND_KEEP)) {
-        error = lease_change_renewed(a, r);
-    } else if (h != NULL && gone) {
-        lease_end(h, loss_cause(LOSS_UNKNOWN));
-    }
-    lease_change_shortened(a, r);
-    if (gone && a->command.verb == COMMAND_NOTE && r->result->repeated_)
-        error = ETIMEDOUT; /* The first attempt may have run before the hold ended. */
-    if (error == ENOENT && a->command.token != 0 && h != NULL && h->lost)
-        error = ESTALE; /* The token belongs to a lease that this mount lost. */
-    lease_change_done(a, error);
-}
-
-static const uint32_t ops[] = {
-    [COMMAND_NOTE] = LOCK_OP_NOTE,     [COMMAND_RENEW] = LOCK_OP_RENEW,
-    [COMMAND_KEEP] = LOCK_OP_RENEW,    [COMMAND_RELEASE] = LOCK_OP_RELEASE,
-    [COMMAND_RENAME] = LOCK_OP_RENAME, [COMMAND_LINK] = LOCK_OP_LINK,
-};
-
-/* Send the command for the hold that a->token identifies. */
-static void lease_change_send(struct lease_change *a)
-{
-    struct fs *fs = a->request.fs;
-    Hf__Command command = HF__COMMAND__INIT;
-    ProtobufCBinaryData paths[2];
-    struct target target = a->lock_owner != NULL ? lock_owner_target(a->lock_owner) : a->target;
-    if (a->token != 0 && a->lock_owner == NULL)
-        target.file_id = 0; /* The token identifies the lease. */
-    /* Address a lease that was created with mkdir(2) by its path. Its directory ID ceases to exist
-     * with the lease, and would then make the command invalid. */
-    if (a->token != 0 && target.is_directory && follows_rename(a))
-        target = (struct target){.path = target.path};
-
-    target_command(fs, &target, &command, paths);
-    command.parent2_id = command.parent_id != 0 ? a->command.to_parent_id : 0;
-    if (!fuse_request_waiting(&a->request)) {
-        lease_change_done(a, EINTR);
-        return;
-    }
-    if (a->command.only != 0 && a->token != a->command.only) {
-        /* The name now refers to a different lease. */
-        lease_change_done(a, a->command.verb == COMMAND_RENEW ? ESTALE : ENOENT);
-        return;
-    }
-    if (has_two_paths(a))
-        paths[1] = pack_binary(bytes_str(a->to));
-    command.op = ops[a->command.verb];
-    command.n_paths = has_two_paths(a) ? 2 : 1;
-    command.kind = a->command.kind;
-    command.flags = follows_rename(a) ? LOCK_F_ANYWHERE : 0;
-    command.flags |= a->command.touches_file ? LOCK_F_TOUCH : 0;
-    command.token = a->token;
-    if (a->lock_owner != NULL && a->token == 0)
-        command.owner = pack_binary(bytes_str(a->lock_owner->text));
-    command.ttl_ms = a->command.ttl_ms;
-    command.mtime_ns = a->command.mtime_ns;
-    if (a->lock_owner != NULL && command.file_id != 0 && a->lock_owner->scope == SCOPE_FILE_OR_NAME)
-        command.flags |= LOCK_F_OR_NAME;
-    if (command.op == LOCK_OP_RENEW && command.mtime_ns == 0 && !cluster_lacks_ids(fs))
-        /* An explicit renewal updates the file's mtime, unlike an automatic one. */
-        command.mtime_ns = clock_wall_ns(clock_system());
-    command.note = pack_binary(buf_bytes(&a->note));
-    struct lease *h = lease_change_hold(a);
-    if (a->command.verb == COMMAND_RELEASE && fs->options->release_async && h != NULL &&
-        !a->others) {
-        cluster_release(fs, a->path, a->token);
-        lease_change_done(a, 0);
-        return;
-    }
-    if (h != NULL && a->command.pins && !cluster_lacks_files(fs))
-        leases_pin(h);
-    if (a->command.pins && !cluster_lacks_pins(fs))
-        command.flags |= LOCK_F_PIN;
-    if (h != NULL && a->command.verb == COMMAND_KEEP)
-        a->holder = keeper_of(a, h);
-    if (h != NULL && a->command.verb != COMMAND_RELEASE && a->command.ttl_ms != 0)
-        a->shortens = leases_shorten(h, a->command.ttl_ms);
-    else if (h != NULL && command.op == LOCK_OP_RENEW && h->deadline != NULL &&
-             client_lease_state(h->deadline).cap_boot_ns != 0)
-        /* The result of this renewal also ends the doubt about an earlier change of the TTL. */
-        a->shortens = leases_shorten(h, LOCK_TTL_MS_MAX);
-    int error = cluster_request(&a->request, &command, on_result, a);
-    if (error != 0) {
-        if (a->shortens)
-            leases_shortened(h, CLIENT_LEASE_NOT_RENEWED);
-        a->shortens = false;
-        lease_change_done(a, a->unlocks ? ETIMEDOUT : error);
-    } else if (h != NULL && a->command.verb == COMMAND_RELEASE) {
-        h->is_taken |= a->others && h->state == LEASE_LIVE;
-        leases_releasing(h, true);
-    } else if (h != NULL && a->command.verb == COMMAND_RENAME) {
-        leases_moving(h, a->to);
-    }
 }
 
 /* Return true if the cluster still shows a lease of the caller that this mount has declared lost.
@@ -362,7 +58,7 @@ static int refusal(struct lease_change *a, const Hf__Node *node)
     /* A former holder may write to the free name, so its earlier loss does not explain a refusal. */
     bool is_write = a->command.verb == COMMAND_NOTE && !cluster_lacks_files(a->request.fs) &&
                     !tree_lock_is_at(a->path);
-    if (a->command.verb != COMMAND_RELEASE && !has_two_paths(a) && !is_write &&
+    if (a->command.verb != COMMAND_RELEASE && !lease_change_has_two_paths(a) && !is_write &&
         leases_remembered(&a->request.fs->leases, a->path, a->request.caller.uid, &a->lineage))
         return ESTALE;
     return ENOENT;
@@ -449,7 +145,7 @@ static void lease_change_by_token(struct lease_change *a)
 static void lease_change_by_handle(struct lease_change *a, struct lease *h)
 {
     a->by_handle = true;
-    if (!lease_is_live(h)) {
+    if (!lease_check(h)) {
         lease_change_done(a, ESTALE);
         return;
     }
@@ -536,7 +232,7 @@ static void lease_change_by_lock_owner(struct lease_change *a, struct lock_owner
     lock_owner_ref(l);
     if (!lock_owner_check(l)) {
         lease_change_done(a, ESTALE);
-    } else if (has_two_paths(a)) {
+    } else if (lease_change_has_two_paths(a)) {
         /* A flock or fcntl lock cannot be renamed or linked; only a lease can. */
         lease_change_done(a, a->command.verb == COMMAND_RENAME ? EBUSY : EPERM);
     } else if (a->command.verb == COMMAND_NOTE && a->command.only != 0 &&
@@ -548,47 +244,12 @@ static void lease_change_by_lock_owner(struct lease_change *a, struct lock_owner
         a->token = l->kind == LOCK_OWNER_FCNTL && l->covered_by == NULL ? 0 : l->token;
         lease_change_send(a);
     } else if (a->command.verb != COMMAND_RELEASE) {
-        lease_change_done(a, former_lease(a) != NULL ? ESTALE : 0);
+        lease_change_done(a, lease_change_former_lease(a) != NULL ? ESTALE : 0);
     } else if (releases_lost_lease(a)) {
         lease_change_done(a, ESTALE);
     } else {
         lease_change_release_lock_owner(a);
     }
-}
-
-/* After a daemon restart, wait for the command that the previous daemon sent for this request,
- * which may already have released or moved the hold. Renewals need no such handling, because they
- * can be sent again.
- *
- * Return: false if the previous daemon left no such command. */
-static bool lease_change_inherit(struct lease_change *a)
-{
-    struct fs *fs = a->request.fs;
-    if (client_claimable_of_call(fs->client, a->request.unique, LOCK_OP_NOTE) != 0) {
-        /* The note may have been written, and its lease is gone. */
-        lease_change_done(a, ETIMEDOUT);
-        return true;
-    }
-    struct pending_command *old = a->command.verb == COMMAND_RELEASE || has_two_paths(a)
-                                      ? pending_commands_find(fs, ops[a->command.verb], a->path,
-                                                              has_two_paths(a) ? a->to : NULL)
-                                      : NULL;
-    if (old == NULL)
-        return false;
-    /* cluster_request() below recognizes the identical command and waits for its result. */
-    old->claimed = true;
-    a->released_file = old->command->file_id != 0 || old->command->parent_id == 0;
-    a->token = old->command->token;
-    a->unlocks = a->command.verb == COMMAND_RELEASE && a->token == 0;
-    if (lease_change_hold(a) != NULL && a->command.verb == COMMAND_RELEASE) {
-        a->lease->is_taken = a->others =
-            a->command.token != 0 && !fuse_request_owns(&a->request, a->lease);
-        leases_releasing(a->lease, true);
-    }
-    int error = cluster_request(&a->request, old->command, on_result, a);
-    if (error != 0)
-        lease_change_done(a, error);
-    return true;
 }
 
 /* Apply the command to the hold that is currently at the path, if the calling process may act for

@@ -42,7 +42,7 @@ static int outcome(const struct lease_change *a, int error)
 static bool is_held(const struct lease_change *a)
 {
     if (a->lease != NULL && a->lease->state != LEASE_RELEASING)
-        return lease_is_live(a->lease); /* It may have been renewed since the rename. */
+        return lease_check(a->lease); /* It may have been renewed since the rename. */
     return a->result->deadline_boot_ns > clock_boot_ns(clock_system());
 }
 

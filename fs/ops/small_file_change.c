@@ -112,7 +112,7 @@ int file_change_fence(struct file_change *c, Hf__Command *command)
     struct lock_owner *l = lock_owner_of_change(&c->request, c->inode, c->handle);
     struct lease *lease = l == NULL ? lease_of_change(c) : NULL;
     if ((c->handle != NULL && handle_lost(c->handle)) || (l != NULL && !lock_owner_check(l)) ||
-        (lease != NULL && !lease_is_live(lease)))
+        (lease != NULL && !lease_check(lease)))
         return file_change_lost_errno(fs);
     /* A change that is concurrent with an unlock counts as coming after it.  An unlink keeps the
      * lock if the file has another name, and otherwise the change must fail. */

@@ -113,7 +113,7 @@ void leases_restored(struct fs *fs)
     {
         if (h->state == LEASE_RELEASING && !h->left)
             cluster_release(fs, h->at->path, h->token);
-        else if (lease_is_live(h))
+        else if (lease_check(h))
             auto_renew_restored(h);
         lease_unref(h); /* Drop the reference from leases_add_again(). */
     }
