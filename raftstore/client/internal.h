@@ -1,6 +1,6 @@
 /* Private declarations shared by the source files of the client library.
  *
- *     route.c       known nodes, leader discovery, liveness, backoff
+ *     route*.c      known nodes, leader discovery, liveness, backoff
  *     warm.c        idle connections to the nodes that do not lead
  *     session.c     opening the session, keepalives, the local deadline
  *     open_acquire.c  sending the first acquire with the request that opens the session
@@ -41,7 +41,7 @@
 #define ADMINS_MAX            64u /* Pending admin requests; more fail with -EBUSY. */
 #define CLIENT_HOST_BYTES_MAX 64u
 
-/* ---- route.c ---------------------------------------------------------------------------- */
+/* ---- route*.c --------------------------------------------------------------------------- */
 
 /* One known address of a node. */
 struct client_peer {

@@ -48,6 +48,8 @@ client_logic_sources = files(
   'resume.c',
   'retry_budget.c',
   'route.c',
+  'route_liveness.c',
+  'route_nodes.c',
   'session.c',
   'stats.c',
   'tracing.c',
