@@ -49,8 +49,8 @@ static bool heap_is_due(const struct lock_table *t)
 static void expire_first(struct lock_table *t)
 {
     uintptr_t item = t->heap[1].item;
-    void *object = (void *)(item & ~(uintptr_t)3);
-    switch ((enum heap_type)(item & 3)) {
+    void *object = (void *)(item & ~HEAP_TYPE_MASK);
+    switch ((enum heap_type)(item & HEAP_TYPE_MASK)) {
     case HEAP_HOLD:
         expire_hold(t, object);
         break;

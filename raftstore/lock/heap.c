@@ -9,22 +9,21 @@
 
 #include <assert.h>
 
-#define TYPE_MASK ((uintptr_t)3)
-#define CHILDREN  4u
+#define CHILDREN 4u
 
 static void *object_of(uintptr_t item)
 {
-    return (void *)(item & ~TYPE_MASK);
+    return (void *)(item & ~HEAP_TYPE_MASK);
 }
 
 static enum heap_type type_of(uintptr_t item)
 {
-    return (enum heap_type)(item & TYPE_MASK);
+    return (enum heap_type)(item & HEAP_TYPE_MASK);
 }
 
 static uintptr_t item_of(enum heap_type type, void *object)
 {
-    assert(((uintptr_t)object & TYPE_MASK) == 0);
+    assert(((uintptr_t)object & HEAP_TYPE_MASK) == 0);
     return (uintptr_t)object | (uintptr_t)type;
 }
 

@@ -275,6 +275,8 @@ static inline uint64_t digest_fold(uint64_t a, uint64_t b)
  * order of these values. */
 
 enum heap_type { HEAP_HOLD = 0, HEAP_DELAY = 1, HEAP_SESSION = 2, HEAP_WAITER = 3 };
+/* A heap item is an object's address, with its type in these bits. */
+#define HEAP_TYPE_MASK ((uintptr_t)3)
 void heap_add(struct lock_table *t, enum heap_type type, void *object);
 void heap_remove(struct lock_table *t, enum heap_type type, void *object);
 /* Restore the heap order. Call this after the object's deadline has changed. */
