@@ -12,6 +12,7 @@
 #include "raftstore/replica/apply.h"
 #include "raftstore/replica/replica_impl.h"
 #include "raftstore/replica/translate.h"
+#include "raftstore/wire/command_fields.h"
 #include "tests/fuzz/quiet_io.h"
 
 /* Compare pack_parse(), which has a fast path for common messages, with protobuf-c. */
@@ -85,46 +86,30 @@ static void fuzz_entry(struct arena *a, struct bytes in)
 
 /* ---- Commands ---------------------------------------------------------------------------- */
 
+static bool same_paths(const struct lock_command *x, const struct lock_command *y)
+{
+    bool is_same = x->n_paths == y->n_paths;
+    for (unsigned i = 0; is_same && i < x->n_paths; i++)
+        is_same = bytes_equal(x->paths[i], y->paths[i]);
+    return is_same;
+}
+
+#define SAME_U32(member)    (x->member == y->member)
+#define SAME_U64(member)    (x->member == y->member)
+#define SAME_BYTES(member)  bytes_equal(x->member, y->member)
+#define SAME_PATHS(member)  same_paths(x, y)
+#define SAME_LIMITS(member) (memcmp(&x->member, &y->member, sizeof x->member) == 0)
+
+#define COMPARISON(number, type, name, member, level, sender) {#name, SAME_##type(member)},
+
 static void same(const struct lock_command *x, const struct lock_command *y)
 {
     const struct {
-        uint64_t a, b;
-    } numbers[] = {
-        {x->op, y->op},
-        {x->flags, y->flags},
-        {x->session_id, y->session_id},
-        {x->seq, y->seq},
-        {x->ack_seq, y->ack_seq},
-        {x->n_paths, y->n_paths},
-        {x->token, y->token},
-        {x->mode, y->mode},
-        {x->limit, y->limit},
-        {x->kind, y->kind},
-        {x->start, y->start},
-        {x->end, y->end},
-        {x->ttl_ms, y->ttl_ms},
-        {x->wait_ms, y->wait_ms},
-        {x->lock_delay_ms, y->lock_delay_ms},
-        {x->agent, y->agent},
-        {x->cancel_seq, y->cancel_seq},
-        {x->mtime_ns, y->mtime_ns},
-        {x->pid, y->pid},
-        {x->uid, y->uid},
-        {x->gid, y->gid},
-        {x->perm, y->perm},
-        {x->term, y->term},
-        {x->node_id, y->node_id},
-        {x->epoch, y->epoch},
-        {x->limits.holds_max, y->limits.holds_max},
-        {x->limits.waiters_max, y->limits.waiters_max},
-    };
-    for (unsigned i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
-        fuzz_require(numbers[i].a == numbers[i].b, "number %u differs", i);
-    for (unsigned i = 0; i < x->n_paths; i++)
-        fuzz_require(bytes_equal(x->paths[i], y->paths[i]), "path %u differs", i);
-    fuzz_require(bytes_equal(x->owner, y->owner) && bytes_equal(x->note, y->note) &&
-                     bytes_equal(x->host, y->host),
-                 "bytes differ");
+        const char *name;
+        bool is_same;
+    } fields[] = {COMMAND_FIELDS(COMPARISON)};
+    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++)
+        fuzz_require(fields[i].is_same, "the decoders disagree on the field %s", fields[i].name);
 }
 
 static void fuzz_command(struct arena *a, struct bytes in)

@@ -116,38 +116,52 @@ static struct bytes pick_path(const struct known *k, struct feed *f)
     return bytes_of(k->paths[which % k->n_paths], k->path_sizes[which % k->n_paths]);
 }
 
+/* The first two input bytes of a command choose its shape.  Some bits serve two choices, and the
+ * stored corpus depends on this layout. */
+enum {
+    HOW_TTL_SHIFT = 4, /* Two bits select the TTL. */
+    HOW_RANGE = 64,
+    HOW_WAITS = 128,
+    HOW_SEMAPHORE_MIN = 240,
+    MORE_AGENT = 3,
+    MORE_FLAGS = LOCK_F_LEAVE - 1, /* The flags below those for files. */
+    MORE_TWO_PATHS = 32,
+    MORE_TOKEN = 64,
+    MORE_SHARED = 128,
+};
+
 static void command(const struct known *k, struct feed *f, uint64_t seq, struct lock_command *c)
 {
     static const uint64_t ttls[] = {0, 100, 30000, LOCK_TTL_MS_MAX};
     uint8_t how = feed_u8(f), more = feed_u8(f);
     *c = (struct lock_command){.op = LOCK_OP_SESSION_OPEN + how % (unsigned)LOCK_OP_REMOVE};
-    c->flags = more & 31u;
+    c->flags = more & (unsigned)MORE_FLAGS;
     c->level = LOCK_LEVEL_TREES;
     c->stamp_ns = (uint64_t)feed_u8(f) << (feed_u8(f) % 64);
     c->session_id = pick(k->sessions, k->n_sessions, f);
     c->seq = seq;
-    c->n_paths = more & 32 ? 2 : 1;
+    c->n_paths = more & MORE_TWO_PATHS ? 2 : 1;
     c->paths[0] = pick_path(k, f);
     c->paths[1] = pick_path(k, f);
     unsigned owner = k->n_owners == 0 ? 0 : feed_u8(f) % k->n_owners;
     c->owner =
         k->n_owners == 0 ? bytes_str("o") : bytes_of(k->owners[owner], k->owner_sizes[owner]);
-    c->token = more & 64 ? pick(k->tokens, k->n_tokens, f) : 0;
-    c->mode = more & 128 ? LOCK_SHARED : LOCK_EXCLUSIVE;
-    c->limit = how >= 240 ? 2 : 0;
-    c->start = how & 64 ? feed_u8(f) : 0;
-    c->end = how & 64 ? c->start + feed_u8(f) : LOCK_RANGE_END;
-    c->kind = how & 64 ? LOCK_KIND_POSIX : LOCK_KIND_API;
-    if (feed_u8(f) % 2 != 0) { /* Use the command's file variants. */
-        c->flags |= (uint32_t)feed_u8(f) << 5;
-        c->flags |= (feed_u8(f) & 3u) << 9;
+    c->token = more & MORE_TOKEN ? pick(k->tokens, k->n_tokens, f) : 0;
+    c->mode = more & MORE_SHARED ? LOCK_SHARED : LOCK_EXCLUSIVE;
+    c->limit = how >= HOW_SEMAPHORE_MIN ? 2 : 0;
+    c->start = how & HOW_RANGE ? feed_u8(f) : 0;
+    c->end = how & HOW_RANGE ? c->start + feed_u8(f) : LOCK_RANGE_END;
+    c->kind = how & HOW_RANGE ? LOCK_KIND_POSIX : LOCK_KIND_API;
+    if (feed_u8(f) % 2 != 0) {                 /* Use the command's file variants. */
+        c->flags |= feed_u8(f) * LOCK_F_LEAVE; /* Any of this flag and the next seven. */
+        c->flags |= (feed_u8(f) * LOCK_F_MAKE) & (LOCK_F_MAKE | LOCK_F_REPLACE);
         c->kind = feed_u8(f) % (LOCK_KIND_DIRECTORY + 1u);
         c->note = feed_bytes(f, 20);
     }
-    c->ttl_ms = ttls[how >> 4 & 3];
-    c->wait_ms = how & 128 ? 1000 : 0;
+    c->ttl_ms = ttls[(how >> HOW_TTL_SHIFT) % 4];
+    c->wait_ms = how & HOW_WAITS ? 1000 : 0;
     c->cancel_seq = pick(k->seqs, k->n_seqs, f);
-    c->agent = more & 3;
+    c->agent = more & MORE_AGENT;
     c->host = bytes_str("h");
     c->node_id = 1;
     c->epoch = how;
