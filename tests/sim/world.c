@@ -100,11 +100,6 @@ uint64_t world_lasting(struct world *w, uint64_t low, uint64_t high)
     return w->stretch * world_between(w, low, high);
 }
 
-uint64_t world_stretch(const struct world *w)
-{
-    return w->stretch;
-}
-
 bool world_reads_again(struct world *w)
 {
     return w->options.reads && !w->healed && world_chance(w, 950);
@@ -136,11 +131,6 @@ uint64_t world_now_ns(const struct world *w)
 bool world_is_healed(const struct world *w)
 {
     return w->healed;
-}
-
-uint64_t world_healed_ns(const struct world *w)
-{
-    return w->heal_ns;
 }
 
 unsigned world_n_nodes(const struct world *w)

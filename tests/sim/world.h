@@ -43,7 +43,6 @@ bool world_locks_first(const struct world *w); /* The option --lock-first. */
 bool world_has_jobs(const struct world *w);    /* The option --jobs. */
 bool world_has_waits(const struct world *w);   /* The option --waits. */
 bool world_is_healed(const struct world *w);
-uint64_t world_healed_ns(const struct world *w);
 unsigned world_n_nodes(const struct world *w);
 /* Return the most up-to-date lock table, or NULL if the nodes that have it are down. */
 const struct lock_table *world_table(struct world *w);
@@ -63,7 +62,6 @@ uint64_t world_between(struct world *w, uint64_t low, uint64_t high);
 /* Return a random duration for a lease, wait, pause or timeout. Some runs multiply all of these
  * to model a mostly idle cluster. */
 uint64_t world_lasting(struct world *w, uint64_t low, uint64_t high);
-uint64_t world_stretch(const struct world *w); /* Return that multiplier. */
 
 /* The newest log index whose effect was acknowledged to any client. */
 void world_acknowledged(struct world *w, uint64_t index);
