@@ -2,22 +2,22 @@
 executable(
   'holdfast-bench',
   files(
-    'bench/baseline.c',
-    'bench/histogram.c',
-    'bench/main.c',
-    'bench/mount.c',
-    'bench/native.c',
-    'bench/processes.c',
-    'bench/report.c',
+    'bench/holdfast_bench/baseline.c',
+    'bench/holdfast_bench/histogram.c',
+    'bench/holdfast_bench/main.c',
+    'bench/holdfast_bench/mount.c',
+    'bench/holdfast_bench/native.c',
+    'bench/holdfast_bench/processes.c',
+    'bench/holdfast_bench/report.c',
   ),
   dependencies: [client_dep, raft_dep, uv_dep, cc.find_library('m')],
   build_by_default: get_option('tests'),
 )
 executable('bench-delay', files('bench/delay.c'), dependencies: base_dep, build_by_default: get_option('tests'))
 # tools/bench/stalls compiles the probe itself, for any build.  This target gives the linters its flags.
-shared_module('stalls-probe', 'bench/stalls_probe.c', dependencies: uv_dep, build_by_default: false)
+shared_module('stalls-probe', 'bench/stalls_bench/probe.c', dependencies: uv_dep, build_by_default: false)
 subdir('bench/peers_load')
-executable('fleet-load', 'bench/fleet_load.c', dependencies: client_dep, build_by_default: get_option('tests'))
+executable('fleet-load', 'bench/fleet_bench/load.c', dependencies: client_dep, build_by_default: get_option('tests'))
 
 # The CA and the join protocol, with which the tests also create their certificates.
 ca_lib = static_library('ca', 'cli/setup/cert/ca.c', 'cli/setup/join/exchange.c', dependencies: tls_dep)

@@ -9,7 +9,7 @@
  *         {0},
  *     };
  *
- * The man page is the full reference; tests/unit/test_man_options.py compares it with --help. */
+ * The man page is the full reference; tests/unit/programs/test_man_options.py compares it with --help. */
 #ifndef HOLDFAST_OPTIONS_OPTION_TABLE_H
 #define HOLDFAST_OPTIONS_OPTION_TABLE_H
 

@@ -11,10 +11,10 @@ import subprocess
 import sys
 import termios
 
-import peers_client_failure
 import silent_failure
 from cluster import check, equal, run_case, wait_for
 from gateway import Gateway
+from peers_bench import client_failure
 
 SECONDS = 3  # Per measurement.  The test needs one completed operation in that time.
 
@@ -102,7 +102,7 @@ def every_interface_is_measured(t, silence):
 
 def client_failure_is_measured(t):
     for row in ["holdfast-native", "holdfast-http", *(["holdfast-reopen"] if os.path.exists("/dev/fuse") else [])]:
-        figures, problems = peers_client_failure.measure(row, t.build, t.directory)
+        figures, problems = client_failure.measure(row, t.build, t.directory)
         equal(problems, [], f"errors of {row}")
         check(figures["recovery_s"] > 1, f"{row}: the lock passed on before its TTL, so the failure was not silent")
 

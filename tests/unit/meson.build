@@ -1,8 +1,11 @@
-idle_threads = static_library('idle-threads', 'idle_threads.c', dependencies: [base_dep])
+# The folders mirror those of the product.  programs/ has tests that span programs, and support/ what all tests share.
+paths = import('fs')
+
+idle_threads = static_library('idle-threads', 'support/idle_threads.c', dependencies: [base_dep])
 
 # Tests with this dependency run in virtual time (see virtual_time.c).
 virtual_time_dep = declare_dependency(
-  link_whole: static_library('virtual-time', 'virtual_time.c', dependencies: [base_dep]),
+  link_whole: static_library('virtual-time', 'support/virtual_time.c', dependencies: [base_dep]),
   link_with: idle_threads,
   link_args: '-Wl,--wrap=random_system',
 )
@@ -10,37 +13,10 @@ virtual_time_dep = declare_dependency(
 # Long tests start first, so that the run does not end with one of them running alone.
 long_tests = ['client', 'client_load', 'client_session', 'listener', 'node', 'store_crash', 'store_corruption']
 
-# A row builds test_NAME.c with cmocka.  It links a program's object files, so that they are compiled only once.
-# The groups below the table have support code or timeouts.
+# The row FOLDER/NAME builds FOLDER/test_NAME.c with cmocka.  It links a program's object files, so that they are
+# compiled only once.  The groups below the table have support code or timeouts.
 unit_tests = {
-  'audit': {'deps': [telemetry_audit_dep], 'link_args': '-Wl,--wrap=pthread_cond_timedwait'},
-  'bench_histogram': {'deps': [base_dep, cc.find_library('m')], 'sources': ['../../tools/bench/histogram.c']},
-  'cli_descendants': {
-    'deps': [client_dep, jansson_dep, uv_dep, unistring_dep],
-    'objects': holdfast.extract_objects(cli_text_files, cli_run_files),
-  },
-  'cli_health': {
-    'deps': [client_dep, jansson_dep, unistring_dep],
-    'objects': holdfast.extract_objects(cli_health_files, cli_text_files),
-  },
-  'cli_run': {
-    'deps': [client_dep, jansson_dep, uv_dep, unistring_dep],
-    'objects': holdfast.extract_objects(cli_text_files, cli_run_files),
-  },
-  'cli_run_acquire': {
-    'deps': [client_dep, jansson_dep, uv_dep, unistring_dep],
-    'objects': holdfast.extract_objects(cli_text_files, cli_acquire_files, 'cli/core/wait.c'),
-  },
-  'cli_text': {'deps': [client_dep, jansson_dep, unistring_dep], 'objects': holdfast.extract_objects(cli_text_files)},
-  'cli_top': {
-    'deps': [client_dep, jansson_dep, unistring_dep],
-    'objects': holdfast.extract_objects(cli_text_files, cli_top_files),
-  },
-  'cluster_join': {'deps': [ca_dep, jansson_dep], 'objects': holdfast.extract_objects(cli_joining_files)},
-  'codes': {'deps': [lock_dep, wire_dep]},
-  'command_fields': {'deps': [fs_dep]},
-  'config_file': {'deps': [options_dep]},
-  'fs_handle': {
+  'fs/fs_handle': {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
     'objects': mount_holdfast.extract_objects(
       'file/handle.c',
@@ -52,38 +28,99 @@ unit_tests = {
       'inode/report_snapshot.c',
     ),
   },
-  'fs_holder_probe': {
+  'fs/fs_holder_probe': {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
     'objects': mount_holdfast.extract_objects('flock/holder_probe.c'),
   },
-  'fs_inflight': {
+  'fs/fs_inflight': {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
     'objects': mount_holdfast.extract_objects('recovery/inflight.c'),
   },
-  'fs_inode': {
+  'fs/fs_inode': {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
     'objects': mount_holdfast.extract_objects('inode/inode.c', 'inode/inode_saved.c'),
   },
-  'fs_reply_replay': {
+  'fs/fs_reply_replay': {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
     'objects': mount_holdfast.extract_objects('recovery/reply_replay.c'),
   },
-  'fs_stop_plan': {
-    'deps': [fs_dep, client_dep],
-    'objects': mount_holdfast.extract_objects('job/journal.c', 'job/plan.c'),
-  },
-  'fs_wait_spec': {'deps': [fs_dep]},
-  'fs_write_lines': {'deps': [fs_dep]},
-  'fs_saved': {
+  'fs/fs_saved': {
     'deps': [wire_dep, saved_pb_dep],
     'sources': ['../../fs/saved/saved.c', '../../fs/saved/saved_check.c'],
     'c_args': '-DSAVED_CHECKED',
   },
-  'gateway': {
+  'fs/fs_stop_plan': {
+    'deps': [fs_dep, client_dep],
+    'objects': mount_holdfast.extract_objects('job/journal.c', 'job/plan.c'),
+  },
+  'fs/fs_wait_spec': {'deps': [fs_dep]},
+  'fs/fs_write_lines': {'deps': [fs_dep]},
+  'fs/mkstemp_guard': {'deps': [fs_dep]},
+  'fs/open_beneath': {'deps': [fs_dep]},
+  'fs/proxy_permissions': {'deps': [fs_dep]},
+  'fs/record_compat': {'deps': [fs_dep, saved_pb_dep], 'sources': [saved_compat_sources]},
+  'programs/lock_name': {
+    'deps': [client_dep, fs_dep, jansson_dep, lock_dep, uv_dep, unistring_dep],
+    'objects': [
+      holdfast.extract_objects(cli_name_files, cli_text_files),
+      holdfast_gateway.extract_objects('codec/lock_id.c'),
+    ],
+  },
+  'programs/saved_files': {'deps': [auth_dep, ca_dep]},
+  'raftstore/base/codes': {'deps': [lock_dep, wire_dep]},
+  'raftstore/base/log': {'deps': [base_dep, threads_dep]},
+  'raftstore/base/memory': {'deps': [base_dep]},
+  'raftstore/base/records': {'deps': [base_dep], 'link_args': '-Wl,--wrap=fallocate64'},
+  'raftstore/base/text_file': {'deps': [base_dep]},
+  'raftstore/base/url': {'deps': [base_dep]},
+  'raftstore/base/wall_time': {'deps': [base_dep]},
+  'raftstore/history/history': {
+    'deps': [history_dep],
+    'sources': ['raftstore/history/history_harness.c'],
+    'timeout': 120,
+  },
+  'raftstore/options/config_file': {'deps': [options_dep]},
+  'raftstore/telemetry/audit': {'deps': [telemetry_audit_dep], 'link_args': '-Wl,--wrap=pthread_cond_timedwait'},
+  'raftstore/telemetry/otlp': {'deps': [telemetry_otlp_dep]},
+  'raftstore/telemetry/span': {'deps': [telemetry_otlp_dep]},
+  'raftstore/wire/command_fields': {'deps': [fs_dep]},
+  'raftstore/wire/level': {'deps': [lock_dep, wire_dep]},
+  'raftstore/wire/pack': {'deps': [saved_pb_dep, wire_dep]},
+  'raftstore/wire/trace': {'deps': [wire_dep]},
+  'tools/bench/bench_histogram': {
+    'deps': [base_dep, cc.find_library('m')],
+    'sources': ['../../tools/bench/holdfast_bench/histogram.c'],
+  },
+  'tools/cli/cli_descendants': {
+    'deps': [client_dep, jansson_dep, uv_dep, unistring_dep],
+    'objects': holdfast.extract_objects(cli_text_files, cli_run_files),
+  },
+  'tools/cli/cli_health': {
+    'deps': [client_dep, jansson_dep, unistring_dep],
+    'objects': holdfast.extract_objects(cli_health_files, cli_text_files),
+  },
+  'tools/cli/cli_run': {
+    'deps': [client_dep, jansson_dep, uv_dep, unistring_dep],
+    'objects': holdfast.extract_objects(cli_text_files, cli_run_files),
+  },
+  'tools/cli/cli_run_acquire': {
+    'deps': [client_dep, jansson_dep, uv_dep, unistring_dep],
+    'objects': holdfast.extract_objects(cli_text_files, cli_acquire_files, 'cli/core/wait.c'),
+  },
+  'tools/cli/cli_text': {
+    'deps': [client_dep, jansson_dep, unistring_dep],
+    'objects': holdfast.extract_objects(cli_text_files),
+  },
+  'tools/cli/cli_top': {
+    'deps': [client_dep, jansson_dep, unistring_dep],
+    'objects': holdfast.extract_objects(cli_text_files, cli_top_files),
+  },
+  'tools/cli/cluster_join': {'deps': [ca_dep, jansson_dep], 'objects': holdfast.extract_objects(cli_joining_files)},
+  'tools/gateway/gateway': {
     'deps': [token_dep, client_dep, gnutls_dep],
     'objects': holdfast_gateway.extract_objects(gateway_core_files),
   },
-  'gateway_bodies': {
+  'tools/gateway/gateway_bodies': {
     'deps': [base_dep, gnutls_dep, jansson_dep],
     'objects': holdfast_gateway.extract_objects(
       'compat/fleetlock_body.c',
@@ -93,7 +130,7 @@ unit_tests = {
       'compat/terraform_lock_info.c',
     ),
   },
-  'gateway_json': {
+  'tools/gateway/gateway_json': {
     'deps': [base_dep, gnutls_dep, jansson_dep],
     'objects': holdfast_gateway.extract_objects(
       'codec/json_read.c',
@@ -101,45 +138,22 @@ unit_tests = {
       'codec/owner_id.c',
     ),
   },
-  'gateway_options': {
+  'tools/gateway/gateway_options': {
     'deps': [token_dep, client_dep, telemetry_otlp_dep],
     'objects': holdfast_gateway.extract_objects('config/options.c', gateway_core_files),
   },
-  'gateway_query': {
+  'tools/gateway/gateway_query': {
     'deps': [token_dep, client_dep, gnutls_dep],
     'objects': holdfast_gateway.extract_objects(gateway_core_files),
   },
-  'history': {'deps': [history_dep], 'sources': ['history_harness.c'], 'timeout': 120},
-  'level': {'deps': [lock_dep, wire_dep]},
-  'lock_name': {
-    'deps': [client_dep, fs_dep, jansson_dep, lock_dep, uv_dep, unistring_dep],
-    'objects': [
-      holdfast.extract_objects(cli_name_files, cli_text_files),
-      holdfast_gateway.extract_objects('codec/lock_id.c'),
-    ],
-  },
-  'log': {'deps': [base_dep, threads_dep]},
-  'memory': {'deps': [base_dep]},
-  'mkstemp_guard': {'deps': [fs_dep]},
-  'open_beneath': {'deps': [fs_dep]},
-  'otlp': {'deps': [telemetry_otlp_dep]},
-  'pack': {'deps': [saved_pb_dep, wire_dep]},
-  'proxy_permissions': {'deps': [fs_dep]},
-  'record_compat': {'deps': [fs_dep, saved_pb_dep], 'sources': [saved_compat_sources]},
-  'records': {'deps': [base_dep], 'link_args': '-Wl,--wrap=fallocate64'},
-  'saved_files': {'deps': [auth_dep, ca_dep]},
-  'span': {'deps': [telemetry_otlp_dep]},
-  'text_file': {'deps': [base_dep]},
-  'trace': {'deps': [wire_dep]},
-  'url': {'deps': [base_dep]},
-  'wall_time': {'deps': [base_dep]},
 }
-foreach name, row : unit_tests
+foreach path, row : unit_tests
+  name = paths.name(path)
   test(
     name,
     executable(
       'test_' + name,
-      'test_@0@.c'.format(name),
+      paths.parent(path) / 'test_@0@.c'.format(name),
       row.get('sources', []),
       objects: row.get('objects', []),
       c_args: row.get('c_args', []),
@@ -154,13 +168,13 @@ endforeach
 # Nothing of it is compiled: once is enough.
 if get_option('b_sanitize') == 'none'
   bench_modules = {'PYTHONPATH': meson.project_source_root() / 'tools/bench'}
-  test('peers_table', find_program('test_peers.py'), env: bench_modules, suite: 'unit')
+  test('peers_table', find_program('tools/bench/test_peers.py'), env: bench_modules, suite: 'unit')
 endif
 
 # client
 client_test_support = static_library(
   'client-test-support',
-  files('client_harness.c', 'client_lives.c', 'fake_node.c'),
+  files('raftstore/client/client_harness.c', 'raftstore/client/client_lives.c', 'raftstore/client/fake_node.c'),
   dependencies: [client_dep, cmocka_dep],
 )
 foreach name : [
@@ -183,7 +197,7 @@ foreach name : [
     name,
     executable(
       'test_' + name,
-      'test_@0@.c'.format(name),
+      'raftstore/client/test_@0@.c'.format(name),
       link_whole: client_test_support,
       dependencies: [client_dep, cmocka_dep, virtual_time_dep],
     ),
@@ -211,7 +225,7 @@ foreach name : [
     name,
     executable(
       'test_' + name,
-      'test_@0@.c'.format(name),
+      'fs/test_@0@.c'.format(name),
       dependencies: [fs_dep, cmocka_dep, threads_dep],
     ),
     suite: 'unit',
@@ -221,27 +235,28 @@ endforeach
 # store, image, shadow
 store_test_support = static_library(
   'store-test-support',
-  files('fault_vfs.c', 'store_harness.c', 'table_harness.c'),
+  files('raftstore/store/fault_vfs.c', 'raftstore/store/store_harness.c', 'raftstore/store/table_harness.c'),
   dependencies: [store_dep],
 )
-foreach name : [
-  'snapshot_file',
-  'shadow',
-  'store',
-  'store_crash',
-  'store_corruption',
-  'store_fault',
-  'store_order',
-  'store_wal',
-  'translate',
-  'wakeup',
+foreach path : [
+  'raftstore/replica/translate',
+  'raftstore/store/shadow',
+  'raftstore/store/snapshot_file',
+  'raftstore/store/store',
+  'raftstore/store/store_corruption',
+  'raftstore/store/store_crash',
+  'raftstore/store/store_fault',
+  'raftstore/store/store_order',
+  'raftstore/store/store_wal',
+  'raftstore/store/wakeup',
 ]
+  name = paths.name(path)
   test(
     name,
     executable(
       'test_' + name,
-      'test_@0@.c'.format(name),
-      c_args: '-DIMAGES="@0@"'.format(meson.current_source_dir()),
+      paths.parent(path) / 'test_@0@.c'.format(name),
+      c_args: '-DIMAGES="@0@"'.format(meson.current_source_dir() / 'raftstore/store'),
       link_with: [store_test_support, idle_threads],
       dependencies: [store_dep, cmocka_dep],
     ),
@@ -254,7 +269,7 @@ benchmark(
   'store',
   executable(
     'bench_store',
-    'bench_store.c',
+    'raftstore/store/bench_store.c',
     link_with: store_test_support,
     dependencies: [store_dep],
   ),
@@ -263,38 +278,39 @@ benchmark(
 
 benchmark(
   'history',
-  executable('bench_history', 'bench_history.c', 'history_harness.c', dependencies: [history_dep]),
+  executable('bench_history', 'raftstore/history/bench_history.c', 'raftstore/history/history_harness.c', dependencies: [history_dep]),
   timeout: 600,
 )
 
 # node: sockets
 node_test_support = static_library(
   'node-test-support',
-  'access_world.c',
-  'listener_harness.c',
-  'net_harness.c',
+  'raftstore/listener/access_world.c',
+  'raftstore/listener/listener_harness.c',
+  'raftstore/stream/net_harness.c',
   dependencies: [node_dep, cmocka_dep],
 )
-foreach name : [
-  'access',
-  'access_identity',
-  'access_reads',
-  'events',
-  'holder_probe',
-  'listener',
-  'listener_request',
-  'node',
-  'old_mounts',
-  'peers',
-  'scheduler',
-  'stream_share',
-  'stream_tls',
+foreach path : [
+  'raftstore/listener/access',
+  'raftstore/listener/access_identity',
+  'raftstore/listener/access_reads',
+  'raftstore/listener/events',
+  'raftstore/listener/holder_probe',
+  'raftstore/listener/listener',
+  'raftstore/listener/listener_request',
+  'raftstore/listener/old_mounts',
+  'raftstore/listener/scheduler',
+  'raftstore/node/node',
+  'raftstore/node/peers',
+  'raftstore/stream/stream_share',
+  'raftstore/stream/stream_tls',
 ]
+  name = paths.name(path)
   test(
     name,
     executable(
       'test_' + name,
-      'test_@0@.c'.format(name),
+      paths.parent(path) / 'test_@0@.c'.format(name),
       link_with: node_test_support,
       dependencies: [ca_dep, node_dep, cmocka_dep, virtual_time_dep],
     ),
@@ -305,7 +321,7 @@ foreach name : [
 endforeach
 
 # lock table
-lock_test_support = static_library('lock-test-support', 'lock_script.c', dependencies: [base_dep, lock_dep, cmocka_dep])
+lock_test_support = static_library('lock-test-support', 'raftstore/lock/lock_script.c', dependencies: [base_dep, lock_dep, cmocka_dep])
 foreach name : [
   'acquire',
   'check',
@@ -338,7 +354,7 @@ foreach name : [
     'lock_' + name,
     executable(
       'test_lock_' + name,
-      'test_lock_@0@.c'.format(name),
+      'raftstore/lock/test_lock_@0@.c'.format(name),
       link_whole: lock_test_support,
       include_directories: root_inc,
       dependencies: [base_dep, lock_dep, cmocka_dep],
@@ -352,7 +368,7 @@ test('lock_purity', files('check_purity.sh'), args: [lock_lib], suite: 'unit')
 # Not a test: prints pairs a second and bytes a held lock.
 executable(
   'bench_lock',
-  files('bench_lock.c'),
+  files('raftstore/lock/bench_lock.c'),
   include_directories: root_inc,
   dependencies: [base_dep, lock_dep],
   build_by_default: false,
@@ -360,13 +376,13 @@ executable(
 
 # the CLI
 
-test('cli_help', find_program('test_cli_help.py'), args: [holdfast], suite: 'unit')
+test('cli_help', find_program('programs/test_cli_help.py'), args: [holdfast], suite: 'unit')
 
 # replica: the product's sources with rules that can be switched off
 replica_test_support = static_library(
   'replica-test-support',
   replica_sources,
-  'test_replica_rig.c',
+  'raftstore/replica/test_replica_rig.c',
   c_args: '-DREPLICA_TEST',
   dependencies: [replica_deps, cmocka_dep],
 )
@@ -386,7 +402,7 @@ foreach name : [
     name,
     executable(
       'test_' + name,
-      'test_@0@.c'.format(name),
+      'raftstore/replica/test_@0@.c'.format(name),
       link_whole: replica_test_support,
       c_args: '-DREPLICA_TEST',
       dependencies: [wire_dep, lock_dep, raft_dep, cmocka_dep],
@@ -399,7 +415,7 @@ endforeach
 # auth
 auth_test_support = static_library(
   'auth-test-support',
-  'made_tokens.c',
+  'raftstore/auth/made_tokens.c',
   dependencies: [auth_dep, cmocka_dep],
 )
 foreach name : [
@@ -417,7 +433,7 @@ foreach name : [
     name,
     executable(
       'test_' + name,
-      'test_@0@.c'.format(name),
+      'raftstore/auth/test_@0@.c'.format(name),
       link_with: auth_test_support,
       dependencies: [token_dep, cmocka_dep, name == 'jwks_source' ? virtual_time_dep : []],
     ),
@@ -431,7 +447,7 @@ endforeach
 foreach name : ['tls', 'tls_certs', 'renewal']
   test(
     name,
-    executable('test_' + name, 'test_@0@.c'.format(name), dependencies: [ca_dep, cmocka_dep]),
+    executable('test_' + name, 'raftstore/tls/test_@0@.c'.format(name), dependencies: [ca_dep, cmocka_dep]),
     suite: ['unit', 'slow'],
   )
 endforeach
@@ -443,12 +459,12 @@ foreach name, pair : {
   'holdfast-gateway.8': [holdfast_gateway, files('../../packaging/man/holdfast-gateway.8')],
   'mount.holdfast.8': [mount_holdfast, files('../../packaging/man/mount.holdfast.8')],
 }
-  test('options_of_' + name, find_program('test_man_options.py'), args: pair, suite: 'unit')
+  test('options_of_' + name, find_program('programs/test_man_options.py'), args: pair, suite: 'unit')
 endforeach
 
 test(
   'check',
-  find_program('test_check.py'),
+  find_program('programs/test_check.py'),
   args: [holdfast, holdfastd, holdfast_gateway, mount_holdfast, meson.project_source_root() / 'packaging/conf'],
   suite: 'unit',
 )

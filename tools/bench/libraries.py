@@ -22,10 +22,9 @@ from functools import partial
 from pathlib import Path
 
 import harness
-import libraries_measure
-import libraries_table
-import peers_table
 import slow_network
+from libraries_bench import measure as libraries_measure, table as libraries_table
+from peers_bench import table
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/benchmarks.md"
 BEGIN = "<!-- tools/bench/libraries.py writes from here -->"
@@ -86,7 +85,7 @@ def main() -> int:
     if options.write and problems:
         problems.append("docs/benchmarks.md was not updated, because a measurement failed")
     elif options.write:
-        PAGE.write_text(peers_table.replace(PAGE.read_text("utf-8"), text, BEGIN), "utf-8")
+        PAGE.write_text(table.replace(PAGE.read_text("utf-8"), text, BEGIN), "utf-8")
     for problem in problems:
         print(f"# {problem}", file=sys.stderr)
     return 1 if problems else 0

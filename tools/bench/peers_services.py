@@ -17,7 +17,7 @@ from collections.abc import Callable
 from typing import Any, Optional
 
 import slow_network
-from peers_limits import MOUNTS
+from peers_bench.limits import MOUNTS
 
 import cluster as lib  # type: ignore[import]
 from gateway import Gateway  # type: ignore[import]

@@ -17,13 +17,11 @@ import sys
 
 import harness
 import slow_network
-import targets_crowd
-import targets_rates
-import targets_trips
+from targets_bench import crowd, rates, trips
 
 NETWORKS = ["loopback", "1ms"]
-ALL_ROWS = [*targets_rates.ROWS, *targets_trips.COMMANDS, *targets_crowd.ROWS]
-EXTRA_ROWS = [name for name, row in targets_rates.ROWS.items() if not row.default]
+ALL_ROWS = [*rates.ROWS, *trips.COMMANDS, *crowd.ROWS]
+EXTRA_ROWS = [name for name, row in rates.ROWS.items() if not row.default]
 
 
 def select(parser: argparse.ArgumentParser, option: str, text: str, known: list[str]) -> list[str]:
@@ -82,17 +80,17 @@ def main() -> int:
     options = parse_arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # Clean up child processes on exit.
     problems: list[str] = []
-    networks = options.networks if set(options.rows) & set(targets_rates.ROWS) else []
+    networks = options.networks if set(options.rows) & set(rates.ROWS) else []
     try:
         if "loopback" in networks:
-            problems += targets_rates.compare("Loopback", options.dir, options)
+            problems += rates.compare("Loopback", options.dir, options)
         if "1ms" in networks:
-            problems += slow_network.call(options.build, slow_network.ONE_MS, targets_rates.compare, "1 ms network",
+            problems += slow_network.call(options.build, slow_network.ONE_MS, rates.compare, "1 ms network",
                                           slow_network.MEMORY, options)
-        if set(options.rows) & set(targets_trips.COMMANDS):
-            problems += targets_trips.compare(options)
-        if set(options.rows) & set(targets_crowd.ROWS):
-            problems += targets_crowd.compare(options)
+        if set(options.rows) & set(trips.COMMANDS):
+            problems += trips.compare(options)
+        if set(options.rows) & set(crowd.ROWS):
+            problems += crowd.compare(options)
     except harness.FAILURES as e:
         problems.append(str(e))
     for problem in problems:

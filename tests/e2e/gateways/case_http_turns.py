@@ -9,9 +9,9 @@ import resource
 
 from cluster import check, equal, run_case, wait_for
 from gateway import problem, read_answer
-from stalls_frame import SMALL, Site
-from stalls_gateway import encode, open_stream, read_until
-from stalls_wire import acquire, execute
+from stalls_bench.frame import SMALL, Site
+from stalls_bench.gateway import encode, open_stream, read_until
+from stalls_bench.wire import acquire, execute
 
 
 @contextlib.contextmanager

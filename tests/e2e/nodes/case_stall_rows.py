@@ -50,8 +50,8 @@ def main(t):
     t.need_fuse()
     rows = [line.split("\t") for line in stalls(t, "--list")]
     covered = {operation for row in rows for operation in row[1:]}
-    equal(sorted(operations() - covered), [], "operations without a row in tools/bench/stalls_*.py")
-    equal(sorted(covered - operations() - {"fuse:init"}), [], "unknown operations in tools/bench/stalls_*.py")
+    equal(sorted(operations() - covered), [], "operations without a row in tools/bench/stalls_bench")
+    equal(sorted(covered - operations() - {"fuse:init"}), [], "unknown operations in tools/bench/stalls_bench")
     measured = {line.split(" | ")[0][2:] for line in stalls(t, "--small", "--nodes", "1") if line.startswith("| ")}
     equal([row[0] for row in rows if row[0] not in measured], [], "rows that did not run")
 

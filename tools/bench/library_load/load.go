@@ -1,4 +1,4 @@
-// The Go loads of tools/bench/libraries.py. libraries_measure.py describes the input and output.
+// The Go loads of tools/bench/libraries.py. libraries_bench/measure.py describes the input and output.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// The Node.js loads of tools/bench/libraries.py.  libraries_measure.py describes the input and output.
+// The Node.js loads of tools/bench/libraries.py.  libraries_bench/measure.py describes the input and output.
 "use strict";
 
 const { readFileSync } = require("node:fs");

@@ -1,4 +1,4 @@
-"""The blocking Python loads of tools/bench/libraries.py.  libraries_measure.py describes the input and output."""
+"""The blocking Python loads of tools/bench/libraries.py.  libraries_bench/measure.py describes the input and output."""
 import http.client
 import json
 import os

@@ -1,4 +1,4 @@
-"""The asyncio loads of tools/bench/libraries.py.  libraries_measure.py describes the input and output."""
+"""The asyncio loads of tools/bench/libraries.py.  libraries_bench/measure.py describes the input and output."""
 import asyncio
 import math
 import os

@@ -1,7 +1,7 @@
 /* Measures the disk's lower bound on lock latency. Three threads concurrently write and sync one
  * log each, and an entry counts as committed once two of them have finished. */
 #include "raftstore/base/clock.h"
-#include "tools/bench/histogram.h"
+#include "tools/bench/holdfast_bench/histogram.h"
 #include "tools/bench/peers_load/load.h"
 
 #include <errno.h>

@@ -8,7 +8,7 @@
  * Operations count if they finish within the measurement window; latencies only if they also start
  * in it. The window opens once all clients have a session and have run for WARMUP_MS. */
 #include "raftstore/base/clock.h"
-#include "tools/bench/histogram.h"
+#include "tools/bench/holdfast_bench/histogram.h"
 #include "tools/bench/peers_load/load.h"
 
 #include <errno.h>

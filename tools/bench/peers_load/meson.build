@@ -1,7 +1,7 @@
 # peers-load: a missing client library disables only its service.
 load_files = files(
-  '../histogram.c',
-  '../processes.c',
+  '../holdfast_bench/histogram.c',
+  '../holdfast_bench/processes.c',
   'connect.c',
   'disk.c',
   'driver.c',

@@ -1,0 +1,90 @@
+/* Tests that memory is returned to the system after a peak. */
+#include "raftstore/base/memory.h"
+#include "raftstore/base/sanitized.h"
+
+#include <fcntl.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "tests/unit/support/support.h"
+
+#define MIB (1024 * 1024)
+
+/* Avoids malloc(), because a new block at the top of the heap would prevent trimming. */
+static long resident_mib(void)
+{
+    char text[200] = "";
+    int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
+    assert_true(fd >= 0);
+    assert_true(read(fd, text, sizeof text - 1) > 0);
+    (void)close(fd);
+    return strtol(strchr(text, ' '), NULL, 10) * sysconf(_SC_PAGESIZE) / MIB;
+}
+
+/* Return the MiB that stay resident after allocating and freeing a 16 MiB queue and then 24 MiB
+ * of small blocks. */
+static long left_by_a_peak(void)
+{
+    enum { N = 24 * 256 };
+    static void *small[N];
+    long before = resident_mib();
+    void *volatile queue = malloc(16 * MIB);
+    assert_non_null(queue);
+    memset(queue, 1, 16 * MIB);
+    free(queue);
+    for (int i = 0; i < N; i++) {
+        small[i] = malloc(4000);
+        assert_non_null(small[i]);
+        memset(small[i], 1, 4000);
+    }
+    assert_uint_in_range(resident_mib() - before, 20, 40);
+    for (int i = 0; i < N; i++)
+        free(small[i]);
+    return resident_mib() - before;
+}
+
+/* qemu-user can map libraries right after the program break.  glibc then extends the heap with
+ * mmap(), and never trims those extensions. */
+static bool heap_can_grow(void)
+{
+    char *end = sbrk(0);
+    if (brk(end + 32 * MIB) < 0)
+        return false;
+    assert_int_equal(brk(end), 0);
+    return true;
+}
+
+static void memory_is_returned_to_the_system_after_a_peak(void **state)
+{
+    int status;
+    (void)state;
+    if (SANITIZED_ADDRESS || SANITIZED_THREAD) /* Sanitizers replace the allocator. */
+        SKIP("the sanitizer replaces the allocator");
+    if (!heap_can_grow())
+        SKIP("brk() cannot extend the heap, as under qemu-user, so glibc cannot trim it");
+    pid_t pid = fork(); /* Keep glibc's adaptive thresholds out of the parent. */
+    assert_true(pid >= 0);
+    if (pid == 0) {
+        memory_init();
+        _exit((int)left_by_a_peak());
+    }
+    assert_int_equal(waitpid(pid, &status, 0), pid);
+    assert_true(WIFEXITED(status));
+    assert_uint_in_range(WEXITSTATUS(status), 0, 2 * MEMORY_SPARE_BYTES / MIB);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(memory_is_returned_to_the_system_after_a_peak)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
