@@ -4,10 +4,10 @@
 # sanitized: no
 import json
 
-from certificates.case_cert_renewal import expire
 from cluster import check, equal, run_case
+from host_backups import CA, COPY, DATA, REINSTALL, RESTORE, STOP, use
+from host_certificates import expire
 from machines import Machines
-from recovery.case_backup import CA, COPY, DATA, REINSTALL, RESTORE, STOP, use
 from typist import Typist, commands, roles
 
 POLICY = {"version": 1,

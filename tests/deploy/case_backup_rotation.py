@@ -3,8 +3,8 @@
 # seconds: 90
 # sanitized: no
 from cluster import check, equal, run_case
+from host_backups import CA, REINSTALL, RESTORE, STOP, use
 from machines import Machines
-from recovery.case_backup import CA, REINSTALL, RESTORE, STOP, use
 from typist import Typist, commands
 
 HOSTS = ["a", "b", "web1"]

@@ -10,17 +10,13 @@ import json
 import time
 
 from booted import Booted
-from case_invitations import attach, connect
 from cluster import check, equal, run_case, wait_for
+from invitations import attach, connect, invite
 
 LIFETIME_S = 60
 NAMES = ["second", "third", "first", "web1", "web2"]  # The first in the list has the bridge, and stays on.
 TOOLS = "{ type curl ip || apt-get install -qy --no-install-recommends curl iproute2; } >/dev/null 2>&1"
 POST = """curl -sf localhost:8080/locks/{} -d '{{"lock_id": "{}", "owner_id": "test"{}}}'"""
-
-
-def invite(m, kind):
-    return json.loads(m.run(f"holdfast cluster invite {kind} --json").stdout)["invitations"][0]["word"]
 
 
 def certificates(m):

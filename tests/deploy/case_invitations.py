@@ -5,29 +5,12 @@ The shipped units are unmodified, and the nodes and mounts use TLS."""
 # seconds: 30
 # sanitized: no
 import json
-import subprocess
 
 from booted import Booted
 from cluster import equal, run_case, wait_for
+from invitations import connect
 
 MOUNT_CONFIG = "/etc/holdfast/mounts/locks.conf"
-
-
-def attach(hub, m, address):
-    """Connect a machine to the bridge in `hub`."""
-    subprocess.run(["ip", "link", "add", "to-" + m.name, "netns", hub.pid, "type", "veth", "peer", "name", "eth0",
-                    "netns", m.pid], check=True)
-    hub.run(f"ip link set to-{m.name} master hub up")
-    m.run(f"ip address add {address}/24 dev eth0 && ip link set eth0 up")
-
-
-def connect(machines):
-    """Connect the machines to a bridge in the first one, and return their addresses."""
-    hub, addresses = machines[0], [f"10.99.0.{i + 1}" for i in range(len(machines))]
-    hub.run(f"ip link add hub up type bridge && ip address add {addresses[0]}/24 dev hub")
-    for m, address in zip(machines[1:], addresses[1:]):
-        attach(hub, m, address)
-    return addresses
 
 
 def main(t):

@@ -61,7 +61,8 @@ def unit_of(name):
     check(unit in man_page, "holdfast-run(1) prescribes another unit than the guide")
     if name == "proxy":
         option, *settings = re.findall("`(.*?)`", GUIDE.partition("For it, add")[2].partition("\n\n")[0])
-        unit = unit.replace("--service", f"--service {option}").replace("[Service]", "\n".join(["[Service]", *settings]))
+        unit = unit.replace("--service", f"--service {option}")
+        unit = unit.replace("[Service]", "\n".join(["[Service]", *settings]))
     unit = unit.replace("--grace 30s", "--grace 3s")  # The helper uses all of it at every stop.
     return unit.replace("/locks/app", f"/locks/{name}").replace("/usr/local/bin/app", COMMANDS[name])
 

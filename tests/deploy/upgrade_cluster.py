@@ -14,9 +14,8 @@ import shutil
 import subprocess
 
 from booted import Booted
-from case_cert_lifetimes import invite
-from case_invitations import connect
 from cluster import Failed, check, equal, run_case, wait_for
+from invitations import connect, invite
 from released import RELEASES
 from upgrade_services import APT
 

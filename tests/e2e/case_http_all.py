@@ -3,10 +3,10 @@
 # seconds: 10
 from urllib.parse import urljoin
 
+import gateway_logins
 from cluster import check, equal, run_case, wait_for
 from gateway import PATIENT, Gateway, problem, read_answer, request
-from gateways import case_fleetlock
-from gateways.case_http_any import SECONDS, body, holders, wait_queued
+from http_queues import SECONDS, body, holders, wait_queued
 from leader import STABLE_LEADER
 from released import RELEASES, programs, with_programs
 from wire import decode, one
@@ -190,9 +190,9 @@ def root_redirects_to_the_ui(g):
 
 def each_name_is_authorized_and_rate_limited(t, c):
     """Every name is authorized and counts against the rate limit."""
-    options = case_fleetlock.let_in(t, {"ann": "ann"})
+    options = gateway_logins.let_in(t, {"ann": "ann"})
     g = Gateway(c, "policy", (*options, "--timeout", "60s", "--rate-owner", "1/h:3")).wait_ready()
-    headers = case_fleetlock.basic("ann")
+    headers = gateway_logins.basic("ann")
     denied = problem(g.post("acquire-all", body(["ann/a", "bob/b"], "x"), headers=headers), 403, "forbidden", "policy")
     check("bob/b" in denied["detail"], f"the error names the lock: {denied}")
     equal(g.get("/locks/ann/a", headers=headers).status, 404, "the permitted lock")

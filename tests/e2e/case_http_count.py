@@ -6,8 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from cluster import check, equal, run_case, wait_for
 from gateway import PATIENT, Events, Gateway, problem, read_answer
-from gateways.case_http_any import SECONDS, holders, send, take, wait_queued
-from gateways.case_http_wait import DAY, queued, remaining_s, ticket
+from http_queues import DAY, SECONDS, holders, queued, remaining_s, send, take, ticket, wait_queued
 from leader import STABLE_LEADER
 
 

@@ -4,11 +4,11 @@ with a remedy, and a node that cannot work or has a wrong clock logs a remedy to
 # seconds: 20
 import os
 import re
-import struct
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import check, equal, run_case, wait_for
+from skewed_clock import set_clock, wrong_clock
 
 WAITED_LONG = 55  # Seconds.  Membership commands time out after 60 unless they fail earlier.
 
@@ -30,20 +30,6 @@ def reason(node, *words):
 def in_log(node, *words):
     wait_for(f"{words} in the log of node {node.id}", 60, lambda: any(
         all(word in line for word in words) for line in node.process.last_text().splitlines()))
-
-
-def set_clock(path, ahead_s):
-    with open(path, "r+b") as f:
-        f.write(struct.pack("<qq", ahead_s * 10**9, 0))
-
-
-def wrong_clock(c, ahead_s):
-    """Return an environment with a skewed wall clock, and the file that sets the offset."""
-    path = os.path.join(c.test.directory, "clock")
-    with open(path, "wb") as f:
-        f.write(struct.pack("<qq", ahead_s * 10**9, 0))
-    return path, {"LD_PRELOAD": c.test.program("clockio.so"), "CLOCKIO_FILE": path,
-                  "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
 
 
 def address_can_be_changed(c):

@@ -7,7 +7,7 @@ import subprocess
 from pathlib import Path
 
 from cluster import check, run_case, wait_for
-from commands.case_history import records, start_run
+from history_records import records, start_run
 from programs import require
 from simulated_time import DAY, HOUR, Clock, job_metrics, run_job
 

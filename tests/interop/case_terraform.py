@@ -15,7 +15,7 @@ import pages
 import programs
 from cluster import Skip, check, equal, run_case, wait_for
 from gateway import Gateway
-from gateways.case_fleetlock import PASSWORD, basic, let_in
+from gateway_logins import PASSWORD, basic, let_in
 
 E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
 GUIDE = "docs/guides/terraform-fleetlock.md"

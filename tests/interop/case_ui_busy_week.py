@@ -6,11 +6,10 @@ Its picture week-1280.png is the one in the README."""
 # sanitized: no
 import time
 
-from case_ui_operator import check_layout
-from case_ui_timeline import wait_count
 from cluster import check, equal, run_case
 from gateway import Gateway
 from page import open_page
+from page_checks import check_layout, wait_count
 from simulated_time import DAY, HOUR, MINUTE, Clock
 
 # The hours of each job's runs, their minutes of work and of --at-least, and the hours at which they fail.

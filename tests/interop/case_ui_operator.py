@@ -9,11 +9,9 @@ import subprocess
 from browser import Browser
 from cluster import check, equal, run_case
 from gateway import Gateway
-from gateways.case_fleetlock import PASSWORD, basic, let_in
+from gateway_logins import PASSWORD, basic, let_in
 from page import shows, visit, wait_healthy
-
-FITS = "return ['html', '#health', '#lock'].map((s) => document.querySelector(s))" \
-       ".every((e) => e.scrollWidth <= e.clientWidth)"
+from page_checks import check_layout
 
 
 def sign_in(b, g, user):
@@ -27,13 +25,6 @@ def sign_in(b, g, user):
 def sign_out(b):
     b.click("#sign-out")
     b.wait_visible("#sign-in")
-
-
-def check_layout(b, name):
-    for width in (390, 1280):
-        b.resize(width, 844, mobile=width < 500)
-        b.picture(f"{name}-{width}")
-        check(b.run(FITS), f"the view '{name}' is wider than {width} px")
 
 
 def reload_keeps_the_user_signed_in(b, g):

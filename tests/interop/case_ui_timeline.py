@@ -2,17 +2,13 @@
 """The web UI draws the history as a timeline and names what blocks a waiter, at both widths and with hostile names."""
 # seconds: 20
 # sanitized: no
-from case_ui_operator import check_layout
 from cluster import equal, run_case
 from gateway import Gateway
 from page import open_page, shows
+from page_checks import check_layout, wait_count
 
 MARKUP = '<img src=x onerror="document.title=1">'
 NAMES = [MARKUP, "a?history=week#%41&b", "deep/" + "w" * 250, "evil\u202etxt", "__proto__"]
-
-
-def wait_count(b, selector, n):
-    b.wait(f"{n} of {selector}", "return document.querySelectorAll(arguments[0]).length === arguments[1]", selector, n)
 
 
 def main(t):

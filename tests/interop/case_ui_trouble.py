@@ -6,7 +6,7 @@ never presents stale data as current."""
 import balancers
 from cluster import check, equal, run_case, wait_for
 from gateway import Gateway
-from gateways.case_fleetlock import PASSWORD, basic, let_in
+from gateway_logins import PASSWORD, basic, let_in
 from page import open_page, shows, visit, wait_healthy
 from signer import Signer
 

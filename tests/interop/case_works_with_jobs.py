@@ -2,46 +2,10 @@
 """docs/guides/existing-programs.md: jobs that run on one host at a time."""
 # seconds: 10
 # sanitized: no
-import time
-
 from cluster import run_case
-from works_with import Program, run
+from works_with import run
+from works_with_jobs import PROGRAMS
 
-# Run the 03:00 jobs when cron starts.
-CRON = r"""
-rm -f /run/crond.reboot /run/status
-sed 's/^0 3 \* \* \*\(.*\)/@reboot\1; echo $? >\/run\/status/' /root/line >/etc/cron.d/report
-cron -f &
-until [ -s /run/status ]; do sleep 0.02; done
-kill $!
-exit "$(cat /run/status)"
-"""
-# In this time zone it is about noon, so the date does not change during the test.
-ANACRON = f"""
-export TZ=NOON{time.gmtime().tm_hour - 12:+}
-LINE
-printf 'START_HOURS_RANGE=0-23\\n1 0 report /usr/local/bin/work\\n' >anacrontab
-anacron -d -t anacrontab $ANACRON_ARGS
-"""
-
-
-def directory(path):
-    return f"mkdir -p {path}; chmod 755 {path}\n"
-
-
-PROGRAMS = [
-    Program("cron", CRON, files={"/root/line": "LINE\n"}, before="rm -f /etc/cron.d/*"),
-    Program("anacron", ANACRON, refused=0, once_a_day=True,
-            before=directory("/locks/anacron") + "rm -f /locks/anacron/*"),
-    Program("shell script", "LINE\nwork", pid_file="report.pid"),
-    Program("GNU parallel's sem", "LINE", waits=True, before=directory("/locks/parallel"),
-            after_kill="PARALLEL_HOME=/locks/parallel sem --fg --id report true"),
-    Program("setlock", "LINE", refused=111),
-    Program("with-lock-ex", "LINE", refused=255),
-    Program("dotlockfile", "LINE", refused=4),
-    Program("lockfile-progs", "LINE", refused=4),
-    Program("procmail's lockfile", "LINE", refused=73),
-]
 
 if __name__ == "__main__":
     run_case(lambda t: run(t, PROGRAMS))

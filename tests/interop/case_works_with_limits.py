@@ -2,9 +2,9 @@
 """docs/guides/existing-programs.md: the documented failures occur, and each tested program has a test."""
 # seconds: 3
 # sanitized: no
-import case_works_with_jobs as jobs
-import case_works_with_libraries as libraries
-import case_works_with_services as services
+import works_with_jobs as jobs
+import works_with_libraries as libraries
+import works_with_services as services
 from cluster import check, equal, run_case
 from works_with import rows, two_hosts
 

@@ -46,7 +46,8 @@ def run_without_the_socket_names_the_way_with_files():
 def bad_update_of_the_mounts_stops_at_the_first_host():
     old = ready_uids("holdfast-mount")
     with workers.keeping_all_locks():
-        sh(f"sed -i.good s/holdfast-nodes/misspelled/g packaging/kubernetes/mount/mount.conf; kubectl apply -k {OVERLAY}")
+        sh("sed -i.good s/holdfast-nodes/misspelled/g packaging/kubernetes/mount/mount.conf")
+        sh(f"kubectl apply -k {OVERLAY}")
         wait_for("two refusals", lambda: attempt(
             "kubectl -n holdfast logs -l app.kubernetes.io/name=holdfast-mount").stdout.count("cannot serve") >= 2)
         assert (ready_uids("holdfast-mount"), len(pods("holdfast-mount"))) == (old, 4)

@@ -29,7 +29,8 @@ def previous_release_is_installed():
 def nodes_have_only_their_own_key_and_no_privileges():
     seen = attempt("kubectl -n holdfast exec holdfast-2 -- sh -c 'ls -d /certificates /run/holdfast/tls/*'").stdout
     assert seen.count("/run/holdfast/tls/") == 3 and "cannot access '/certificates'" in seen, seen
-    text = sh("kubectl label namespace holdfast --overwrite --dry-run=server pod-security.kubernetes.io/enforce=restricted")
+    text = sh("kubectl label namespace holdfast --overwrite --dry-run=server "
+              "pod-security.kubernetes.io/enforce=restricted")
     refused = [line for line in text.splitlines() if ": " in line and "existing pods" not in line]
     assert refused and all("holdfast-mount" in line or "holdfast-directory" in line for line in refused), text
 

@@ -40,7 +40,7 @@ def holdfast(words, node=1):
 
 
 def status():
-    return json.loads(holdfast("status --json"))
+    return json.loads(holdfast("status --json 2>>status.log"))
 
 
 def pods(app="holdfast"):

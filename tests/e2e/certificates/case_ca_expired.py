@@ -6,10 +6,10 @@ import json
 
 from advice import Operator
 from case_tls_refused import hashes, serialization, x509
-from certificates.case_cert_renewal import AUTHORITY, CA, listed
-from certificates.case_trust_expiry import day, pem
 from cluster import equal, run_case
+from host_certificates import AUTHORITY, CA, listed
 from machines import Machines
+from node_trust import day, pem
 
 NODES = ("a", "b")
 HOSTS = (*NODES, "web1")

@@ -7,8 +7,8 @@ import os
 import shutil
 
 import released
-from certificates.case_cert_renewal import CA, expire, listed
 from cluster import check, equal, run_case, wait_for
+from host_certificates import CA, expire, listed
 from machines import Machines
 from typist import Typist, commands
 

@@ -3,8 +3,8 @@
 # seconds: 20
 # sanitized: no
 from advice import Operator
-from certificates.case_cert_renewal import CA, OPENSSL_CA
 from cluster import equal, run_case
+from host_certificates import CA, OPENSSL_CA
 from machines import Machines
 
 

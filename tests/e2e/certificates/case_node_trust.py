@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """Nodes refuse a second key for a member, and a removed node has no rights on the client port or the Raft port."""
 # seconds: 15
-import json
 import os
 import shutil
 import socket
@@ -11,21 +10,15 @@ from pathlib import Path
 
 import wire
 from cluster import check, equal, run_case, wait_for
-from leader import STABLE_LEADER
+from node_trust import identities, start_with_ca_key
 from wire import field, one
 
-IDENTITIES = 11  # Admin.What
 FUTURE_TERM = 1000
 FUTURE_LEVEL = 100  # A node refuses a peer that does not support the cluster's feature level.
 
 
 def client(node, tls):
     return wire.Client(node.host, node.client_port, tls=tls)
-
-
-def identities(connection, **request):
-    frame = connection.request(7, field(1, IDENTITIES) + field(5, json.dumps(request)))
-    return one(wire.decode(one(frame, 8)), 2, b"")
 
 
 def refusal(action):
@@ -69,18 +62,6 @@ class Peer(wire.Client):
         self.send(field(4, field(1, FUTURE_TERM)))
         self.send(field(1, field(1, 1)))  # A second hello makes the node close the connection.
         check(refusal(self.receive), "the node responded to a second hello")
-
-
-def start_with_ca_key(t):
-    c = t.cluster(3, tls=True, options=STABLE_LEADER)
-    for number in c.nodes:
-        tls, ca = Path(c.tls(f"node/{number}")), Path(c.certificates)
-        (tls / "authority.json").write_text(json.dumps(
-            {"generation": 1, "trust": (ca / "ca.crt").read_text(), "key": (ca / "ca.key").read_text()}))
-    leader = c.start().wait_leader()
-    with leader.connect() as admin:
-        wait_for("the members' records", 60, lambda: len(json.loads(identities(admin, action="list"))) == 3)
-    return c, leader
 
 
 def second_key_of_a_member_is_refused(c, leader):

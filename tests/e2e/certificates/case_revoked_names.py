@@ -8,8 +8,8 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from certificates.case_node_trust import start_with_ca_key
 from cluster import check, equal, run_case, wait_for
+from node_trust import start_with_ca_key
 
 CERTIFICATES = Path(__file__).resolve().parents[3] / "packaging/kubernetes/certificates"
 # The first pod is down, and the second runs commands against the test's cluster.

@@ -2,28 +2,18 @@
 """Nodes, mounts, gateways and the CLI report an expiring CA, intermediate CA or CRL, and a CRL that drops entries."""
 # seconds: 50
 # sanitized: no
-import datetime
 import json
 import os
 import re
 import subprocess
 import urllib.request
 
-from case_member_addresses import set_clock, wrong_clock
-from case_tls_refused import Authority, hashes, read, serialization, write, x509
+from case_tls_refused import Authority, hashes, read, write, x509
 from cluster import check, equal, run_case, wait_for
-from commands.case_status import DAY_S, mount_status, readyz, wait_cluster
+from cluster_health import DAY_S, mount_status, readyz, wait_cluster
 from gateway import PATIENT, Events, Gateway
-
-NOW = datetime.datetime.now(datetime.timezone.utc).replace(microsecond=0)
-
-
-def day(n):
-    return NOW + datetime.timedelta(days=n)
-
-
-def pem(item):
-    return item.public_bytes(serialization.Encoding.PEM)
+from node_trust import day, pem
+from skewed_clock import set_clock, wrong_clock
 
 
 def make_ca(ca, subject, issuer, days):

@@ -3,8 +3,8 @@
 # seconds: 25
 # sanitized: no
 from advice import Operator
-from certificates.case_cert_renewal import expire
 from cluster import equal, run_case
+from host_certificates import expire
 from machines import Machines
 from typist import roles
 

@@ -9,8 +9,8 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from advice import Operator
-from certificates.case_cert_renewal import CA, expire
 from cluster import check, equal, run_case
+from host_certificates import CA, expire
 from machines import Machines
 from typist import commands, roles
 

@@ -10,7 +10,7 @@ from case_run import SECONDS, state
 from cluster import check, equal, run_case, wait_for
 from gateway import Gateway
 from jobs import as_user
-from run_command.case_run_names import NOBODY, NameBench
+from run_as_user import NOBODY, NameBench
 
 POOL = A, B, C = "gpu/a", "gpu/b", "gpu/c 1"
 TWO = ("--any", "--count", "2", *POOL)

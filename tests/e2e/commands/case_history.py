@@ -8,20 +8,9 @@ import urllib.request
 
 import prometheus
 from audit import Audit
-from cluster import Process, check, equal, run_case, wait_for
+from cluster import check, equal, run_case, wait_for
 from gateway import Gateway, problem
-
-
-def start_run(c, *words):
-    return Process(c.test, "run", [c.test.program("holdfast"), "run", "--cluster", c.addresses(), "--ttl=5m", *words])
-
-
-def records(c, *words):
-    return c.cli_json("history", *words)["records"]
-
-
-def columns(rows, *names):
-    return [tuple(row.get(name) for name in names) for row in rows]
+from history_records import columns, records, start_run
 
 
 def jobs_have_their_results(c, metric):

@@ -5,8 +5,8 @@ import contextlib
 import socket
 
 from cluster import check, equal, run_case, wait_for
-from commands.case_holders import listed, on_terminal
 from gateway import PATIENT, Gateway
+from listed_holders import listed, on_terminal
 from screen import Screen
 
 HOST = socket.gethostname()

@@ -3,7 +3,6 @@
 # seconds: 10
 import contextlib
 import fcntl
-import json
 import os
 import pwd
 import re
@@ -13,6 +12,7 @@ import subprocess
 
 import released
 from cluster import check, equal, run_case, wait_for
+from listed_holders import listed, on_terminal
 from screen import Screen
 
 NOBODY = pwd.getpwuid(65534).pw_name
@@ -53,20 +53,8 @@ def running(*argv):
             process.terminate()
 
 
-def listed(c, name, what="holds"):
-    """Wait until the lock has a holder or waiter, and return the first."""
-    return wait_for(f"{what} of {name}", 60,
-                    lambda: json.loads(c.cli("show", name, "--json", ok=False).stdout or "{}").get(what))[0]
-
-
 def names(entry):
     return entry["user"], entry["program"]
-
-
-def on_terminal(t, c, width, *words):
-    with contextlib.closing(Screen([t.program("holdfast"), *words, "--cluster", c.addresses()], width=width)) as s:
-        equal(s.end(words[0]), 0, f"exit status of {words[0]}")
-        return s.text().strip().splitlines()
 
 
 def locking_works_below_the_feature_level(c, m):

@@ -53,7 +53,8 @@ def doctor(t, setup):
 def doctor_warns_about_a_faulty_mkdir(t):
     program = Path(t.directory, "bin/mkdir")
     program.parent.mkdir()
-    for version, is_faulty in (("mkdir 0.0.17", True), ("mkdir (uutils coreutils) 0.8.0", True), ("toybox 0.8.9", False),
+    for version, is_faulty in (("mkdir 0.0.17", True), ("mkdir (uutils coreutils) 0.8.0", True),
+                               ("toybox 0.8.9", False),
                                ("mkdir (uutils coreutils) 0.12.0", False), ("mkdir (GNU coreutils) 9.1", False)):
         program.write_text(f"#!/bin/sh\necho '{version}'\n")
         program.chmod(0o755)

@@ -11,22 +11,12 @@ import pty
 import shutil
 import subprocess
 import termios
-import urllib.error
-import urllib.request
 
-from case_member_addresses import set_clock, wrong_clock
 from case_tls_refused import Authority, read, serialization, write, x509
 from cluster import Missing, Mount, check, equal, run_case, wait_for
+from cluster_health import DAY_S, mount_status, readyz, wait_cluster
 from gateway import PATIENT, Events, Gateway, problem
-
-DAY_S = 86400
-
-
-def wait_cluster(events, what, accept):
-    def arrived():
-        event = events.until("cluster")
-        return event if accept(event) else None
-    return wait_for(what, 120, arrived)
+from skewed_clock import set_clock, wrong_clock
 
 
 def reachable(event):
@@ -84,11 +74,6 @@ def stalled_nodes_are_reported(c):
     events.close()
 
 
-def mount_status(t, mount):
-    return subprocess.run([t.program("holdfast"), "status", "--timeout", "60s", "--mount", mount.dir],
-                          capture_output=True, text=True, check=True, timeout=90).stdout
-
-
 def local_mount_is_reported(t, c):
     local = Mount(c, "private", "local", f"data={t.directory}/private")
     shared = c.mount("shared")
@@ -115,16 +100,6 @@ def reissue(c, identity, age_s, left_s):
                                            now + datetime.timedelta(seconds=left_s))
     write(cert.public_bytes(serialization.Encoding.PEM), directory, "tls.crt")
     return directory
-
-
-def readyz(port):
-    try:
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}/readyz", timeout=60) as response:
-            return response.status, response.read().decode()
-    except urllib.error.HTTPError as error:
-        return error.code, error.read().decode()
-    except urllib.error.URLError:
-        return None, ""
 
 
 def expiring_certificates_are_reported(t):

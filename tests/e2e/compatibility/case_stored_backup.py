@@ -6,8 +6,8 @@
 import os
 
 from cluster import check, equal, run_case
+from host_backups import CA, REINSTALL, RESTORE, use
 from machines import Machines
-from recovery.case_backup import CA, REINSTALL, RESTORE, use
 from released import RELEASES, programs
 from typist import Typist
 

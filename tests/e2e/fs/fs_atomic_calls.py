@@ -4,9 +4,10 @@ import itertools
 import os
 import time
 
+from blocking_calls import Call
 from cluster import wait_for
-from fs_survives_locks import Call
-from gate import COMMAND, QUERY
+from gate import QUERY
+from race_steps import before_each_command
 from races import EXCL, WINDOW_S, attempt, check_all, outcome, racing, run_concurrently
 
 # seconds: 12
@@ -20,17 +21,6 @@ def has_name(host, fd, name="job"):
         return os.stat(host.path(name)).st_ino == os.fstat(fd).st_ino
     except FileNotFoundError:
         return False
-
-
-def before_each_command(race, thread, action):
-    """Run an action before each of the first commands of a call that start_held() has started."""
-    for _ in range(4):
-        wait_for(lambda: race.gate.held_requests() or not thread.is_alive())
-        if not thread.is_alive():
-            break
-        action()
-        race.gate.deliver(COMMAND)
-    race.gate.deliver()
 
 
 def lock_and_verify(host):

@@ -8,14 +8,14 @@ import threading
 import time
 from pathlib import Path
 
+from blocking_calls import Call
 from cluster import expect_errno, wait_for
+from daemon_crash import kill
+from file_readers import number_in, opened
 from fs_control import control
-from fs_crowds import CREATE, number_in
-from fs_fence_scope import Shell, hosts_with_files
-from fs_splice import opened
-from fs_survives import kill
-from fs_survives_locks import Call
 from gate import COMMAND, gated
+from lock_files import CREATE
+from race_steps import Shell, hosts_with_files
 from races import WINDOW_S, outcome, racing
 from wire import OP, field, one
 

@@ -5,12 +5,13 @@ import os
 import signal
 import struct
 
+from blocking_calls import Call
 from cluster import wait_for as wait_until
-from fs_survives import kill
-from fs_survives_locks import Call
+from daemon_crash import kill
 from gate import COMMAND, QUERY
-from races import (CHANGES, EXCL, SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, check_all, handled_signal,
-                   outcome, paused_supervisor, populate, racing, snapshot, syscall)
+from race_steps import break_lease_during_flock
+from races import (CHANGES, EXCL, SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, check_all, handled_signal, outcome,
+                   paused_supervisor, populate, racing, snapshot, syscall)
 
 # seconds: 25
 OPTIONS = None
@@ -77,14 +78,6 @@ def test_try_lock_waits_for_a_local_release_only_if_that_can_free_the_lock():
 
     with racing() as race:
         check_all(check, ((False,), (True,)))
-
-
-def break_lease_during_flock(race, host, name, fd):
-    """Return the results of the flock call, and of an fsync and a write after it."""
-    thread = race.gate.start_held(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    race.break_lock(host, name)
-    race.gate.release()
-    return outcome(thread), attempt(os.fsync, fd), attempt(os.write, fd, b"text")
 
 
 def test_later_descriptor_locks_the_name_if_the_lease_ends_during_flock():

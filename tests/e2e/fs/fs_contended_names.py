@@ -4,7 +4,7 @@ import subprocess
 import sys
 import time
 
-from fs_survives import kill
+from daemon_crash import kill
 from gate import gated
 from seed import rng
 

@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from fs_survives import kill
+from daemon_crash import kill
 from mountlib import Mount, acquire, fails, in_child, say, show, take
 from races import attempt, check_all
 

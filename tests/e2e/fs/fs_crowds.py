@@ -8,19 +8,14 @@ import threading
 import unittest
 
 from cluster import wait_for
+from daemon_crash import kill
+from file_readers import by_sendfile, number_in, opened
 from fs_control import control
-from fs_splice import by_sendfile, opened
-from fs_survives import kill
+from lock_files import CREATE
 from mountlib import Helper, acquire
 
 # seconds: 5
 OPTIONS = ""
-CREATE = os.O_RDWR | os.O_CREAT
-
-
-def number_in(path, key):
-    with open(path, encoding="utf-8") as f:
-        return int(re.search(rf"(?m)^{key}[:=]\s*(\d+)", f.read())[1])
 
 
 def need_sendfile_from_the_page_cache():

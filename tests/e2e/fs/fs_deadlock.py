@@ -3,10 +3,10 @@ import fcntl
 import os
 import struct
 import threading
-from cluster import wait_for
 from concurrent.futures import ThreadPoolExecutor
 
-from fs_survives import kill
+from cluster import wait_for
+from daemon_crash import kill
 from races import attempt, handled_signal, racing, syscall
 
 OPTIONS = None

@@ -1,7 +1,7 @@
 """The name of a busy directory never resolves to a directory that has lost it."""
 import os
 
-from fs_dir_refresh import keep_using, queries_during, use
+from directory_queries import keep_using, queries_during, use
 from gate import gated
 from mountlib import fails
 

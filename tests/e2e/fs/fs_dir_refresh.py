@@ -3,29 +3,13 @@ import os
 import time
 
 from cluster import wait_for
+from directory_queries import keep_using, queries_during, use
 from gate import gated
 from mountlib import fails, in_child
 
 OPTIONS = None
 PERIOD_S = 0.2
 DIRCACHE = "dircache=200ms"
-
-
-def use(m, *directory):
-    assert not os.path.exists(m.path(*directory, "absent"))
-
-
-def keep_using(m, seconds, *directory):
-    end = time.monotonic() + seconds
-    while time.monotonic() < end:
-        use(m, *directory)
-        time.sleep(0.01)
-
-
-def queries_during(gate, action):
-    before = len(gate.queried)
-    action()
-    return gate.queried[before:]
 
 
 def test_busy_root_is_refreshed_until_idle():

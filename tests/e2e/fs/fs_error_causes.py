@@ -2,12 +2,12 @@
 import fcntl
 import os
 
+from blocking_calls import Call
 from cluster import wait_for
-from fs_fence_scope import lose
-from fs_lock_by_path import OldLevelGate
-from fs_survives import kill
-from fs_survives_locks import Call
+from daemon_crash import kill
 from gate import QUERY
+from old_level import NoNameRulesGate, OldLevelGate
+from race_steps import lose
 from races import RequestGate, attempt, outcome, racing
 
 OPTIONS = None
@@ -15,10 +15,6 @@ OPTIONS = None
 
 class NoFilesGate(OldLevelGate):
     level = 1
-
-
-class NoNameRulesGate(OldLevelGate):
-    level = 7
 
 
 def lock_through_ended_lease(host, other_host):

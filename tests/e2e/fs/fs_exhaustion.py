@@ -11,7 +11,7 @@ import subprocess
 import tempfile
 
 from cluster import wait_for as wait_until
-from fs_survives import kill
+from daemon_crash import kill
 from mountlib import (BUILD, NOBODY, Helper, Mount, Node, check_kept, fails, in_child, is_running,
                       need_status_of_reaped_processes, read_files, say, show, take)
 

@@ -6,8 +6,8 @@ import struct
 import threading
 import time
 
+from blocking_calls import Call, waits
 from cluster import wait_for
-from fs_survives_locks import Call, waits
 from gate import COMMAND, QUERY
 from mountlib import fails
 from races import (CHANGES, WINDOW_S, attempt, check_all, create_exclusively, handled_signal, outcome, populate, racing,

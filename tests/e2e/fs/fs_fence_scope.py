@@ -6,58 +6,21 @@ import signal
 import subprocess
 from pathlib import Path
 
+from blocking_calls import Call
 from cluster import wait_for
-from fs_survives import kill
-from fs_survives_locks import Call
+from daemon_crash import kill
 from gate import COMMAND
 from mountlib import is_blocked
+from race_steps import LOOP, Shell, hosts_with_files, lose
 from races import EXCL, SHORT_SESSION, attempt, check_all, outcome, racing
 
 # seconds: 20
 OPTIONS = None
 MOUNTS = ("", "files", "persist")
 LOCKS = (fcntl.flock, fcntl.lockf)
-# Each script runs the lines of its input under the lock of "data", and prints their exit statuses.
-LOOP = 'echo 0; while read -r line; do eval "$line"; echo $?; done'
 IDIOMS = (f"flock data bash -c '{LOOP}'", f"exec 9>>data; flock 9; {LOOP}", f"(flock 9; {LOOP}) 9<data")
 CHANGES = ("echo stale > data", "echo stale >> data", ": > data", "truncate -s 1 data", "chmod 600 data",
            "touch data", "mv new data", "mv data moved", "rm data")
-
-
-class Shell:
-    def __init__(self, host, script=LOOP):
-        self.process = subprocess.Popen(["bash", "-c", f"cd {host.path()}; {script}"], text=True,
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
-        assert self.succeeded()
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.process.communicate(timeout=60)
-
-    def send(self, line):
-        print(line, file=self.process.stdin, flush=True)
-
-    def succeeded(self):
-        return int(self.process.stdout.readline()) == 0
-
-    def run(self, line):
-        self.send(line)
-        return self.succeeded()
-
-
-def hosts_with_files(race):
-    a, b = race.hosts()
-    b.write("data", b"start")
-    b.write("new", b"new")
-    return a, b
-
-
-def lose(race, host, name):
-    """Break a lock, and wait until its mount knows, without a call on the mount."""
-    race.break_lock(host, name)
-    wait_for(lambda: f'lost" path="{host.lock_name(name)}"' in race.mounts[0].process.text())
 
 
 def check_refused(shell, other_host):

@@ -2,22 +2,13 @@
 import os
 
 from cluster import wait_for
-from fs_atomic_calls import before_each_command
 from gate import COMMAND, QUERY
 from mountlib import fails
-from races import EXCL, LIBC, check_all, outcome, racing
+from other_users import OTHER_USER, USER, as_user
+from race_steps import before_each_command
+from races import EXCL, check_all, outcome, racing
 
 OPTIONS = None
-USER, OTHER_USER = 65534, 65533
-
-
-def as_user(uid, call, *args):
-    """Make a call with another file system user ID, which affects only this thread."""
-    LIBC.setfsuid(uid)
-    try:
-        call(*args)
-    finally:
-        LIBC.setfsuid(0)
 
 
 def test_rename_in_a_sticky_directory_depends_on_the_current_owner_of_the_target():

@@ -7,9 +7,9 @@ import os
 import signal
 
 from cluster import wait_for
-from fs_command_order import break_lease_during_flock
-from fs_lock_by_path import OldLevelGate
-from fs_survives import kill
+from daemon_crash import kill
+from old_level import OldLevelGate
+from race_steps import break_lease_during_flock
 from races import EXCL, SHORT_TTL_MS, RequestGate, attempt, check_all, outcome, racing, syscall
 
 # seconds: 18

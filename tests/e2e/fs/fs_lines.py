@@ -3,10 +3,10 @@ import fcntl
 import os
 import subprocess
 
+from blocking_calls import Call
 from cluster import wait_for
-from fs_splice import by_read, by_sendfile
-from fs_survives import kill
-from fs_survives_locks import Call
+from daemon_crash import kill
+from file_readers import by_read, by_sendfile
 from gate import QUERY
 from mountlib import acquire, fails, say, show
 from races import attempt, check_all, racing

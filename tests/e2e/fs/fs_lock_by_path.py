@@ -3,29 +3,15 @@ import fcntl
 import os
 import struct
 
+from blocking_calls import Call
 from cluster import wait_for
-from fs_survives_locks import Call
 from gate import QUERY
-from races import RequestGate, outcome, racing
+from old_level import OldLevelGate
+from races import outcome, racing
 from wire import decode, field, one
 
 OPTIONS = None
 RESULT, RESULT_FILE_ID = 3, 12  # NodeFrame.result and Result.file_id.
-LEVEL_FIELDS = {2: 8, 7: 2}  # The hello and the pong in a NodeFrame, and the feature level in each.
-
-
-class OldLevelGate(RequestGate):
-    """Reports an old feature level to the mount."""
-
-    level = 3
-
-    def rewrite(self, frame):
-        message = decode(frame[4:])
-        for kind in LEVEL_FIELDS.keys() & message.keys():
-            # The last value of a repeated scalar field wins.
-            body = field(1, one(message, 1)) + field(kind, one(message, kind) + field(LEVEL_FIELDS[kind], self.level))
-            return struct.pack("<I", len(body)) + body
-        return frame
 
 
 class NoFileIdGate(OldLevelGate):

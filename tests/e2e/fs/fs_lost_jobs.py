@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 from cluster import wait_for
-from fs_survives import kill
+from daemon_crash import kill
 from mountlib import is_running
 from races import SHORT_SESSION, WINDOW_S, check_all, racing
 

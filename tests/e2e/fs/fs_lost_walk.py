@@ -2,8 +2,8 @@
 import itertools
 import os
 
+from blocking_calls import Call
 from cluster import wait_for
-from fs_survives_locks import Call
 from gate import COMMAND, QUERY
 from mountlib import Mount
 from races import CHANGES, GATED_HOST, attempt, check_all, outcome, populate, racing, snapshot

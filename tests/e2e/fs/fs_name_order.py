@@ -2,7 +2,7 @@
 import os
 import time
 
-from fs_survives_locks import Call
+from blocking_calls import Call
 from inotify import CREATE, DELETE, Inotify
 from races import EXCL, RACE_S, WINDOW_S, attempt, racing, run_concurrently
 

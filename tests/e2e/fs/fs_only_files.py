@@ -5,7 +5,7 @@ import os
 import subprocess
 import tempfile
 
-from cluster import wait_for
+from lock_files import wait_evicted
 from mountlib import NOBODY, Mount, Node, acquire, fails, in_child
 
 OPTIONS = "files"
@@ -66,15 +66,6 @@ def test_directory_created_on_another_mount_works_as_cwd(_):
         work_in(b.path("work"))
         os.chdir("/")
         os.rmdir(b.path("work"))
-
-
-def wait_evicted(path):
-    """Look up a lock file, and wait until the mount has evicted its name from the kernel's cache."""
-    fd = os.open(path, os.O_PATH)
-    try:
-        wait_for(lambda: os.readlink(f"/proc/self/fd/{fd}").endswith(" (deleted)"))
-    finally:
-        os.close(fd)
 
 
 def test_lock_directory_of_another_mount_works_as_cwd(_):

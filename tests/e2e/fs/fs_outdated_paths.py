@@ -2,8 +2,8 @@
 import fcntl
 import os
 
-from fs_error_causes import NoNameRulesGate
-from fs_fence_scope import lose
+from old_level import NoNameRulesGate
+from race_steps import lose
 from races import RequestGate, attempt, outcome, racing
 
 OPTIONS = None

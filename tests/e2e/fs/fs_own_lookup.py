@@ -2,7 +2,7 @@
 import fcntl
 import os
 
-from fs_survives_locks import Call
+from blocking_calls import Call
 from gate import gated
 from mountlib import Helper, acquire, fails, say, show, take
 

@@ -6,9 +6,9 @@ import struct
 import subprocess
 import time
 
+from blocking_calls import Call, waits
 from cluster import wait_for
-from fs_survives import kill
-from fs_survives_locks import Call, waits
+from daemon_crash import kill
 from mountlib import RENEWED_TTL_S, Helper, expire_soon, in_child, say, show, wait_renewed
 from races import EXCL, SHORT_TTL_MS, attempt, check_all, outcome, racing
 

@@ -5,7 +5,7 @@ import os
 import struct
 import tempfile
 
-from fs_survives import kill
+from daemon_crash import kill
 from mountlib import Mount, Node, fails, in_child, read_files
 from seed import rng
 

@@ -7,9 +7,10 @@ import subprocess
 import sys
 import time
 
+from blocking_calls import Call, waits
 from cluster import wait_for
-from fs_survives import kill
-from fs_survives_locks import Call, open_lock, waits
+from daemon_crash import kill
+from lock_files import open_lock
 from mountlib import NOBODY, Mount, in_child, is_blocked, show
 
 # seconds: 8

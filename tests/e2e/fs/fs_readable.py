@@ -5,8 +5,8 @@ import os
 import select
 import subprocess
 
-from fs_splice import opened
-from fs_survives import kill, mounted
+from daemon_crash import kill, mounted
+from file_readers import opened
 from fs_watch import events, soon
 from mountlib import Mount, need, say, take
 

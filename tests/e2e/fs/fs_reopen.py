@@ -7,8 +7,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import wait_for
-from fs_only_files import wait_evicted
 from gate import gated
+from lock_files import wait_evicted
 from mountlib import acquire, fails
 from races import attempt, check_all
 

@@ -6,32 +6,14 @@ import glob
 import os
 import re
 import subprocess
-import tempfile
 
+from daemon_crash import kill, mounted
+from file_readers import CHUNK, by_read, by_sendfile, opened
 from fs_control import control
-from fs_survives import kill, mounted
 from mountlib import NOBODY, Mount, acquire, at_once, fails, in_child, need, say, take
 
 # seconds: 5
 OPTIONS = ""
-CHUNK = 16384  # Fits into an empty pipe.
-
-
-@contextlib.contextmanager
-def opened(path, flags=os.O_RDONLY):
-    fd = os.open(path, flags)
-    try:
-        yield fd
-    finally:
-        os.close(fd)
-
-
-def by_sendfile(fd):
-    with tempfile.TemporaryFile() as copy:
-        while os.sendfile(copy.fileno(), fd, None, 1 << 24):
-            pass
-        copy.seek(0)
-        return copy.read()
 
 
 def by_splice(fd):
@@ -42,10 +24,6 @@ def by_splice(fd):
     os.close(source)
     os.close(sink)
     return text
-
-
-def by_read(fd):
-    return b"".join(iter(lambda: os.read(fd, CHUNK), b""))
 
 
 def fetch(path, method):

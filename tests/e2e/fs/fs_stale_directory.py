@@ -4,7 +4,7 @@ import itertools
 import os
 
 from cluster import wait_for as wait_until
-from fs_survives import kill
+from daemon_crash import kill
 from races import EXCL, attempt, check_all, racing
 
 # seconds: 2

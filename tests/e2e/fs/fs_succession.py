@@ -5,8 +5,8 @@ import signal
 import subprocess
 
 from cluster import wait_for
+from daemon_crash import mounted
 from fs_control import control
-from fs_survives import mounted
 from mountlib import acquire, fails, is_mounted, program, show, take
 
 OPTIONS = None

@@ -1,39 +1,15 @@
 """Open files keep working when the mount's daemon is killed.  Each test kills it at the worst moment that it can."""
 import concurrent.futures
-import contextlib
 import os
 import select
-import signal
-import tempfile
 import time
 
-from cluster import wait_for
+from daemon_crash import kill, mounted
 from fs_control import Events, control
 from inotify import DELETE_SELF, Inotify
-from mountlib import Mount, Node, acquire, expire_soon, fails, is_running, say, take
+from mountlib import acquire, expire_soon, fails, say, take
 
 OPTIONS = None
-
-
-@contextlib.contextmanager
-def mounted(options=""):
-    """Start a mount with a separate node, so that the mount's daemon can be killed."""
-    with tempfile.TemporaryDirectory(prefix="holdfast-fs-") as base:
-        node = Node(base)
-        try:
-            node.wait_ready()
-            with Mount(options, node.address, base=base) as m:
-                yield m
-        finally:
-            node.close()
-
-
-def kill(m, by=signal.SIGKILL):
-    """Kill the mount's daemon."""
-    pids = []
-    wait_for(lambda: pids.append(m.daemon()) or pids[-1] is not None)
-    os.kill(pids[-1], by)
-    wait_for(lambda: not is_running(pids[-1]))  # Otherwise the next call could signal the same process.
 
 
 def test_open_files_survive_a_crash():

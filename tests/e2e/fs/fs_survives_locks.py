@@ -9,16 +9,16 @@ import tempfile
 import threading
 import time
 
+from blocking_calls import Call, lock_in_time, waits
 from cluster import wait_for as wait_until
-from fs_survives import kill
-from mountlib import (RENEWED_TTL_S, Helper, Mount, Node, acquire, awaits_reply, fails, read_files, say, show,
-                      wait_renewed)
+from daemon_crash import kill
+from lock_files import MAKE, is_free, make, open_lock
+from mountlib import RENEWED_TTL_S, Helper, Mount, Node, acquire, fails, say, show, wait_renewed
 from seed import rng
 from wire import Client
 
 # seconds: 28
 OPTIONS = None
-MAKE = os.O_CREAT | os.O_TRUNC | os.O_WRONLY
 
 
 @contextlib.contextmanager
@@ -32,48 +32,6 @@ def mounted(options=""):
                 yield m, other, node
         finally:
             node.close()
-
-
-class Call(threading.Thread):
-    """Runs a blocking system call in a thread."""
-
-    def __init__(self, call, *args):
-        super().__init__(daemon=True)
-        self.call, self.args, self.result, self.error = call, args, None, None
-        self.start()
-
-    def run(self):
-        try:
-            self.result = self.call(*self.args)
-        except Exception as e:  # returned() raises it in the test's thread.
-            self.error = e
-
-    def returned(self):
-        """Wait briefly for the call to finish, and return its result."""
-        self.join(60)
-        assert not self.is_alive(), "it does not return"
-        if self.error is not None:
-            raise self.error
-        return self.result
-
-
-def waits(thread):
-    """Return whether the thread is blocked in a call to the mount."""
-    try:
-        with open(f"/proc/self/task/{thread.native_id}/stack", encoding="utf-8") as f:
-            return awaits_reply(f.read())
-    except (FileNotFoundError, ProcessLookupError):  # The thread has exited.
-        return False
-
-
-def start_close(*call):
-    """Close a file in a thread.  Return the thread once it is done, or waits for the inode's lock.
-
-    Many kernels take that lock in close(2), so the call then follows a pending write or rename."""
-    thread = Call(*call)
-    status = f"/proc/self/task/{thread.native_id}/status"
-    wait_until(lambda: not thread.is_alive() or "\nState:\tD" in read_files(status).get(status, ""))
-    return thread
 
 
 def begin(m, node, *calls):
@@ -98,26 +56,6 @@ def kill_under(m, node, *calls, by=signal.SIGKILL):
         wait_until(lambda: m.daemon() not in (before, None))
     node.process.cont()
     return [t.returned() for t in threads]
-
-
-def lock_in_time(fd, call=fcntl.flock):
-    """Acquire a free lock with a blocking call.  A non-blocking call would make the cluster probe the holder."""
-    Call(call, fd, fcntl.LOCK_EX).returned()
-
-
-def open_lock(m, name):
-    return os.open(m.path(name), os.O_CREAT | os.O_RDWR, 0o644)
-
-
-def is_free(m, name):
-    fd = open_lock(m, name)
-    try:
-        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        return True
-    except BlockingIOError:
-        return False
-    finally:
-        os.close(fd)
 
 
 def test_held_locks_survive_a_crash():
@@ -237,11 +175,6 @@ def test_interrupted_downgrade_takes_effect_immediately():
         os.fsync(fd)
         assert not is_free(other, "a")
         fcntl.flock(open_lock(other, "a"), fcntl.LOCK_SH | fcntl.LOCK_NB)
-
-
-def make(m, name):
-    os.close(os.open(m.path(name), MAKE))
-    return m.path(name)
 
 
 def test_unsent_requests_run_after_a_crash():

@@ -3,8 +3,8 @@ import fcntl
 import os
 import struct
 
-from fs_survives import kill
-from fs_survives_locks import Call
+from blocking_calls import Call
+from daemon_crash import kill
 from races import attempt, handled_signal, outcome, racing, syscall
 
 OPTIONS = None

@@ -1,62 +1,22 @@
 """Calls and crashes that occur while the rename of a locked file is in flight.  The node executes each request, but the
 test delays its responses."""
-import contextlib
 import fcntl
 import os
 import signal
 import subprocess
 import sys
-import tempfile
 import time
 
+from blocking_calls import Call, lock_in_time, start_close, waits
 from cluster import wait_for
-from fs_survives import kill
-from fs_survives_locks import Call, is_free, lock_in_time, make, open_lock, start_close, waits
-from mountlib import Mount, Node, fails, free_ports
-from proxy import LateAnswers
+from daemon_crash import kill
+from delayed_responses import mounted
+from lock_files import is_free, make, open_lock
+from mountlib import fails
 
 # seconds: 23
 OPTIONS = None
-PATHS = 6  # Command.paths of holdfast.proto.
 SHOWN_AT_ONCE = 1024
-
-
-class Answers(LateAnswers):
-    """A relay that delays responses once it has seen a given request."""
-
-    def __init__(self):
-        super().__init__()
-        self.words = []
-
-    def move(self, link, source):
-        super().move(link, source)
-        if self.keeps and self.words:
-            self.keeps = False
-            self.keep_from(self.words.pop(0))
-
-    def keep_behind(self, old, new, *words):
-        """Delay responses, starting at the command that contains both names."""
-        self.words = list(words)
-        self.keep_from(f"{old}{chr(PATHS << 3 | 2)}{chr(len(new))}{new}")
-
-
-@contextlib.contextmanager
-def mounted(options="", relay=Answers):
-    """Yield a mount behind a relay, a second mount, and the relay."""
-    with tempfile.TemporaryDirectory(prefix="holdfast-fs-") as base:
-        raft, front, behind = free_ports(3)
-        answers = relay()
-        answers.listen(front, behind)
-        node = Node(base, (raft, front), ("--listen", f"127.0.0.1:{raft},127.0.0.1:{behind}"))
-        try:
-            node.wait_ready()
-            with Mount(options, node.address) as m, Mount("host=other", f"127.0.0.1:{behind}") as other:
-                wait_for(lambda: os.path.exists(make(m, "file")))  # Wait until the new cluster supports small files.
-                os.unlink(m.path("file"))
-                yield m, other, answers
-        finally:
-            answers.let_go()
-            node.close()
 
 
 def rename(m, answers, old, new):

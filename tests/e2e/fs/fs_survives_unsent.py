@@ -6,10 +6,10 @@ import socket
 import stat
 import time
 
+from blocking_calls import Call, waits
 from cluster import wait_for
-from fs_survives import kill
-from fs_survives_locks import Call, waits
-from fs_survives_renames import Answers, mounted
+from daemon_crash import kill
+from delayed_responses import Answers, mounted
 from mountlib import acquire
 
 OPTIONS = None

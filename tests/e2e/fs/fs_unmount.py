@@ -4,8 +4,8 @@ To serve inotify, a thread of the daemon looks up a file 50 ms after its last cl
 import os
 import subprocess
 
+from blocking_calls import Call, waits
 from cluster import wait_for
-from fs_survives_locks import Call, waits
 from fs_timeouts import Stopped
 from mountlib import Mount, read_files, take
 

@@ -4,12 +4,12 @@ import itertools
 import os
 import subprocess
 
+from blocking_calls import Call
 from cluster import wait_for
-from fs_kernel_retry import OTHER_USER, USER, as_user
-from fs_survives import kill
-from fs_survives_locks import Call
+from daemon_crash import kill
 from gate import QUERY
 from mountlib import Helper
+from other_users import OTHER_USER, USER, as_user
 from races import EXCL, WINDOW_S, attempt, check_all, outcome, racing, snapshot
 
 # seconds: 5

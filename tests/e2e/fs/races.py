@@ -11,8 +11,8 @@ import tempfile
 import threading
 import time
 
+from blocking_calls import Call
 from cluster import Failed, wait_for
-from fs_survives_locks import Call
 from gate import COMMAND, QUERY, SESSION_OPS, Gate, send_all
 from mountlib import RENEWED_TTL_S, Mount, Node, free_ports
 from two_hosts import Host

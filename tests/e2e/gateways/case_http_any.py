@@ -7,39 +7,9 @@ import threading
 import time
 
 from cluster import check, equal, run_case, wait_for
-from gateway import PATIENT, Gateway, problem, read_answer, request
+from gateway import PATIENT, Gateway, problem, read_answer
+from http_queues import SECONDS, holders, n_queued, send, take, wait_queued
 from leader import STABLE_LEADER
-
-SECONDS = 60  # Only detects a hang.
-
-
-def body(names, owner, ttl=600, **more):
-    return {"lock_ids": list(names), "owner_id": owner, "ttl": ttl, **more}
-
-
-def take(g, names, owner, **more):
-    return g.post("acquire-any", body(names, owner, **more))
-
-
-def send(g, names, owner, **more):
-    """Send the request and return the socket without reading the response."""
-    s = g.socket()
-    s.sendall(request("POST", "/locks/acquire-any", body(names, owner, **more)))
-    return s
-
-
-def holders(g, names):
-    found = {name: g.get("/locks/" + name) for name in names}
-    return {name: answer.json["owner_id"] for name, answer in found.items() if answer.status == 200}
-
-
-def n_queued(g, name):
-    answer = g.get(f"/locks/{name}?details=true")
-    return len(answer.json.get("queue", [])) if answer.status == 200 else 0
-
-
-def wait_queued(g, names, n):
-    wait_for(f"{n} to wait for each of {names}", SECONDS, lambda: all(n_queued(g, name) == n for name in names))
 
 
 def first_free_lock_is_granted(g, h):

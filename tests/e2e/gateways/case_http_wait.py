@@ -7,21 +7,11 @@ import struct
 
 from cluster import check, equal, run_case, wait_for
 from gateway import PATIENT, Gateway, problem, read_answer, request
-from gateways.case_fleetlock import basic, let_in
-from gateways.case_http_any import SECONDS, body, n_queued, wait_queued
+from gateway_logins import basic, let_in
+from http_queues import DAY, SECONDS, body, n_queued, queued, remaining_s, ticket, wait_queued
 from leader import STABLE_LEADER
 
-DAY = 86400
 SO_ATTACH_FILTER = 26
-
-
-def ticket(wait_id, number=1, wait_ttl=600):
-    return {"wait_id": wait_id, "ticket": number, "wait_ttl": wait_ttl}
-
-
-def queued(response):
-    equal((response.status, response.json.get("queued")), (409, True), f"a queued waiter: {response}")
-    return response.json["generation"]
 
 
 def begin_poll(g, wait_id):
@@ -30,10 +20,6 @@ def begin_poll(g, wait_id):
     g.wait_input_read()
     g.acquire("barrier", "me")  # This command follows the poll's, which then has its result.
     return s
-
-
-def remaining_s(c, name):
-    return c.cli_json("show", name)["holds"][0]["remaining_ms"] / 1000
 
 
 def waiter_outlives_its_gateway_and_the_leader(c, g):

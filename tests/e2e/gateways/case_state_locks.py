@@ -5,7 +5,7 @@ import re
 
 from cluster import check, equal, run_case
 from gateway import LONG_TIMEOUT, Gateway, problem
-from gateways.case_fleetlock import basic, let_in
+from gateway_logins import basic, let_in
 
 
 def info(lock_id, **more):

@@ -4,7 +4,7 @@ import re
 import tempfile
 
 from cluster import Failed, check
-from commands.case_json import judge_object
+from json_shapes import judge_object
 
 LIMIT_S = 120
 

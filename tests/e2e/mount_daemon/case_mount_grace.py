@@ -9,7 +9,7 @@ import sys
 
 from case_run import SECONDS, flock_free, realtime, state, try_all
 from cluster import boot_ns, check, equal, run_case, wait_for
-from run_command.case_run_grace import STUBBORN, check_order, taker
+from grace_periods import STUBBORN, check_order, taker
 from scheduling import give_service_weight
 
 # Takes the lock argv[2] in the way that argv[3] names.  With "child", a child keeps the descriptor open.

@@ -7,6 +7,7 @@ import os
 import signal
 import subprocess
 
+from broken_mount import break_mount
 from cluster import Mount, Process, check, equal, expect_errno, run_case, unmount, wait_for
 from jobs import replace_daemon, restarts, stop_daemon
 
@@ -82,13 +83,6 @@ def frozen_machine_keeps_its_daemon(t, c):
     m.process.cont()
     equal(holder.wait(60), -signal.SIGKILL, "the signal after the freeze")
     equal(restarts(m), 0, "restarts after the freeze")
-
-
-def break_mount(c, m):
-    """Kill the daemon.  Without the mount's certificate, no other daemon can start."""
-    os.unlink(os.path.join(c.tls("mount/host-" + m.name), "tls.crt"))
-    m.process.expected = True
-    m.kill_daemon()
 
 
 def supervisor_signals_without_a_daemon(t, c):

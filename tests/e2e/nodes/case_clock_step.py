@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""After the clocks of all nodes have jumped forward, the history has the new time, and no node reports a wrong clock."""
+"""After the clocks of all nodes jump forward, the history has the new time, and no node reports a wrong clock."""
 # seconds: 8
 import time
 from datetime import datetime

@@ -7,9 +7,8 @@ import subprocess
 import time
 
 from cluster import check, equal, run_case, wait_for
-from commands.case_history import columns, records
 from gateway import PATIENT, Gateway
-from nodes.case_history_faults import add_holds, corrupt, make_leader
+from history_records import add_holds, columns, corrupt, make_leader, records
 from seed import rng
 from simulated_time import HOUR, Clock, job_metrics, run_job
 

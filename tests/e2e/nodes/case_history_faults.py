@@ -5,22 +5,9 @@ import os
 import pathlib
 
 from cluster import check, equal, run_case, wait_for
-from commands.case_json import judge
 from gateway import PATIENT, Gateway, problem
-
-
-def add_holds(c, g, tokens):
-    """Take and release a lock until the nodes have compacted the entries of all earlier holds."""
-    index = c.wait_leader().status(60)["last_index"]
-    tokens.insert(0, g.acquire("job", "me").json["token"])
-    equal(g.release("job", "me").status, 200, "release")
-    wait_for("a snapshot", 120, lambda: g.acquire("filler", "me", note="x" * 200) and all(
-        node.status(60)["snapshot_index"] > index + 10 for node in c.nodes.values() if node.alive()), 0)
-
-
-def make_leader(c, node):
-    wait_for(f"node {node.id} to lead", 120,
-             lambda: c.leader() is node or c.cli("leader", "transfer", node.id, ok=False).returncode == 0, 0.1)
+from history_records import add_holds, corrupt, make_leader
+from json_shapes import judge
 
 
 def wait_complete(c, tokens):
@@ -33,12 +20,6 @@ def wait_complete(c, tokens):
             equal([record["token"] for record in page["records"]], tokens, "the holds of a history without gaps")
         return not page["gaps"]
     wait_for("a complete history", 120, is_complete, 0.1)
-
-
-def corrupt(node):
-    node.kill()
-    for path in pathlib.Path(node.data).glob("history.db*"):
-        path.write_bytes(b"\x55" * path.stat().st_size)
 
 
 def faulty_file_does_not_affect_locks(c, g, tokens, **fault):

@@ -3,20 +3,11 @@
 # seconds: 60
 # sanitized: no
 from cluster import check, equal, run_case
+from host_backups import CA, COPY, DATA, REINSTALL, RESTORE, STOP, use
 from machines import Machines
 from typist import Typist, commands
 
-CA = "/etc/holdfast/ca"
-DATA = "/var/lib/holdfast/node"
-COPY = "/etc/holdfast/tls/revoked.json"
-RESTORE = "holdfast backup restore --yes --wait 0 "
-STOP = "systemctl stop holdfast-renew holdfast-invitations holdfastd"
-REINSTALL = f"systemctl stop holdfast-mount@locks; {STOP}; rm -rf /etc/holdfast /var/lib/holdfast"
 CHECKSUMS = "find /etc/holdfast /var/lib/holdfast -type f | sort | xargs cksum"
-
-
-def use(directory):
-    return f"holdfast --cluster a:7100 --tls {directory} member list"
 
 
 def check_later_changes_apply(typist):

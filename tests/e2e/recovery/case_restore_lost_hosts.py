@@ -9,7 +9,7 @@ import os
 import pages
 from cluster import equal, run_case
 from machines import Machines
-from manual.case_pages import ROOT, SETUP, Reader
+from page_reader import ROOT, SETUP, Reader
 from typist import Typist, commands
 
 PAGE = "docs/operations/disaster-recovery.md"

@@ -3,32 +3,10 @@
 # seconds: 5
 # sanitized: no
 import os
-import socket
 
 from cluster import equal, run_case
-from run_command.case_run_commands import (
-    NOBODY, QuietBench, finished_run_emits_a_release_event, uncontended_run_acquires_with_the_open)
-from wire import Client, decode, field, one
-
-
-class SocketClient(Client):
-    """A connection of an ordinary user to the mount's socket."""
-
-    def __init__(self, mount):
-        path, key = (os.getxattr(mount.dir, f"user.holdfast.{name}") for name in ("socket", "socket_key"))
-        self.socket, self.buffer, self.extra = socket.socket(socket.AF_UNIX), b"", b""
-        self.id = self.session_id = self.seq = 0
-        os.seteuid(NOBODY["user"])
-        try:
-            self.socket.connect(path)
-        finally:
-            os.seteuid(0)
-        self.send(field(2, field(1, 1) + field(2, 1) + field(7, key)))
-        self.number = one(decode(one(self.receive(), 2)), 50)
-
-    def open_with(self, path):
-        owner = f"host:1:{NOBODY['user']}:{0:016x}"
-        return self.command("session-open", [path], f7=owner, f9=2, f13=600000, f50=self.number)
+from run_entries import (QuietBench, SocketClient, finished_run_emits_a_release_event,
+                         uncontended_run_acquires_with_the_open)
 
 
 def acquire_checks_directory_permissions(bench):

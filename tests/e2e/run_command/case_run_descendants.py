@@ -11,6 +11,7 @@ import time
 
 from case_run import mentions
 from cluster import boot_ns, check, equal, run_case, wait_for
+from grace_periods import full_pipe
 from seed import rng
 
 SECONDS = 60  # Only detects a hang.
@@ -90,18 +91,6 @@ class Bench:
 
     def is_free(self, name):
         return subprocess.run(["flock", "-n", self.b.path(name), "true"], timeout=SECONDS, check=False).returncode == 0
-
-
-def full_pipe():
-    """Return both ends of a full pipe."""
-    ends = os.pipe()
-    os.set_blocking(ends[1], False)
-    try:
-        while True:
-            os.write(ends[1], b"x")
-    except BlockingIOError:
-        os.set_blocking(ends[1], True)
-    return ends
 
 
 def descendants_keep_the_lock(bench):

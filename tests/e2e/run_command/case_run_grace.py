@@ -7,40 +7,9 @@ import signal
 import subprocess
 import sys
 
-from case_run import SECONDS, TAKER, flock_free, realtime, state, try_all
+from case_run import SECONDS, flock_free, realtime, state, try_all
 from cluster import boot_ns, check, equal, run_case, wait_for
-from run_command.case_run_descendants import full_pipe
-
-GRACE_NS = 2e9
-
-# Ignores SIGTERM, and keeps the time of its last sign of life in the file argv[1].
-STUBBORN = r"""
-import os, signal, sys, time
-def now(): return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
-signal.signal(signal.SIGTERM, lambda *_: os.write(1, b"%d\n" % now()))
-alive = os.open(sys.argv[1], os.O_CREAT | os.O_WRONLY)
-print(os.getpid(), flush=True)
-while True:
-    os.pwrite(alive, b"%20d" % now(), 0)
-    time.sleep(0.005)
-"""
-
-
-def taker(bench, name):
-    other = subprocess.Popen([sys.executable, "-c", TAKER, bench.b.path(name)], stdout=subprocess.PIPE, text=True)
-    bench.wait_waiters(name, 1)
-    return other
-
-
-def check_order(what, holder, alive_path, other):
-    """Check that the holder ran for the grace period after SIGTERM, and never after the other process's grant."""
-    signalled, granted = int(holder.stdout.readline()), int(other.communicate(timeout=SECONDS)[0])
-    wait_for(f"{what}: the holder to be killed", SECONDS, lambda: state(holder.command) in ("gone", "Z"))
-    with open(alive_path) as f:
-        alive = int(f.read())
-    print(f"{what}: SIGTERM -> SIGKILL {(alive - signalled) / 1e6:.0f} ms -> grant {(granted - alive) / 1e6:.0f} ms")
-    check(alive - signalled > GRACE_NS / 2, f"{what}: killed before the end of the grace period")
-    check(alive < granted, f"{what}: granted while the old holder was running")
+from grace_periods import STUBBORN, check_order, full_pipe, taker
 
 
 def descendants_are_killed_before_the_next_grant(bench):

@@ -7,7 +7,7 @@ import subprocess
 
 from case_run import SECONDS, flock_free
 from cluster import check, equal, run_case
-from run_command.case_run_names import NameBench
+from run_as_user import NameBench
 
 
 def name_conflicts_with_flock(bench, mount):

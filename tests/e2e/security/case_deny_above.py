@@ -9,7 +9,7 @@ from pathlib import Path
 from case_node_policy import cli
 from cluster import check, equal, expect_errno, run_case
 from gateway import LONG_TIMEOUT, PATIENT, Gateway
-from security.case_password_hashes import PLAINTEXT, basic
+from password_hashes import PLAINTEXT, basic
 from signer import Signer
 
 POLICY = {

@@ -8,7 +8,7 @@ import subprocess
 from case_node_policy import policy, write
 from cluster import check, equal, run_case
 from gateway import Gateway
-from gateways.case_fleetlock import basic, let_in
+from gateway_logins import basic, let_in
 from jobs import as_user, public_copy
 
 

@@ -6,10 +6,10 @@ import signal
 import subprocess
 import sys
 
+from broken_mount import break_mount
 from case_run import state
 from cluster import check, equal, run_case, unmount, wait_for
 from jobs import replace_daemon
-from mount_daemon.case_mount_stalled import break_mount
 
 USER, OTHER = 60001, 60002
 # A service whose job locks a file as USER and exits.  The service keeps the file open, and takes the real, effective

@@ -1,26 +1,16 @@
 #!/usr/bin/python3
 """A gateway accepts the password of a bcrypt or SHA-crypt hash, and never the hash itself."""
 # seconds: 2
-import base64
 import json
 import os
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import check, equal, run_case
 from gateway import Gateway
+from password_hashes import HASHES, PASSWORD, PLAINTEXT, basic
 
-PASSWORD = "correct horse.1"
-HASHES = {
-    "ann": "$2y$04$abcdefghijklmnopqrstuuT84gG1V.BIuiTd421QU99xQ4Jio3K2.",
-    "bob": "$5$rounds=1000$saltsalt$U/4MDwCGjgR/UwYM2x6/o9NmakUqojHB52U35pzGMy1",
-}
-PLAINTEXT = "3b0a8f52c1d94e6f8b7a"
 POLICY = {"version": 1, "roles": {"r": {"allow": [{"verbs": ["read", "acquire"], "paths": ["/"]}]}},
           "bindings": [{"subject": "*", "roles": ["r"]}]}
-
-
-def basic(name, password):
-    return {"Authorization": "Basic " + base64.b64encode(f"{name}:{password}".encode()).decode()}
 
 
 def main(t):

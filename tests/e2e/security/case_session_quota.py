@@ -11,7 +11,7 @@ import shutil
 import subprocess
 
 from cluster import check, equal, expect_errno, run_case, wait_for
-from run_command.case_run_commands_tls import SocketClient
+from run_entries import SocketClient
 from wire import decode, one
 
 QUOTA = 3

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from cluster import check, equal, run_case, wait_for
 from gateway import LONG_TIMEOUT, Events, Gateway, read_answer
-from security.case_password_hashes import HASHES, PASSWORD, PLAINTEXT, basic
+from password_hashes import HASHES, PASSWORD, PLAINTEXT, basic
 from signer import Signer
 
 

@@ -1,0 +1,37 @@
+"""Create, open and probe the lock files of a mount."""
+import fcntl
+import os
+
+from cluster import wait_for
+
+MAKE = os.O_CREAT | os.O_TRUNC | os.O_WRONLY
+CREATE = os.O_RDWR | os.O_CREAT
+
+
+def open_lock(m, name):
+    return os.open(m.path(name), os.O_CREAT | os.O_RDWR, 0o644)
+
+
+def is_free(m, name):
+    fd = open_lock(m, name)
+    try:
+        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        return True
+    except BlockingIOError:
+        return False
+    finally:
+        os.close(fd)
+
+
+def make(m, name):
+    os.close(os.open(m.path(name), MAKE))
+    return m.path(name)
+
+
+def wait_evicted(path):
+    """Look up a lock file, and wait until the mount has evicted its name from the kernel's cache."""
+    fd = os.open(path, os.O_PATH)
+    try:
+        wait_for(lambda: os.readlink(f"/proc/self/fd/{fd}").endswith(" (deleted)"))
+    finally:
+        os.close(fd)
