@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [interop, deploy, stress, old-kernel, old-tests, mutations]
+        suite: [interop, deploy, stress, old-kernel, old-tests, mutations, tsan, soak, benchmarks]
     permissions:
       contents: read
     uses: ./.github/workflows/tests.yml

@@ -83,6 +83,18 @@ def stress() -> Iterator[Job]:
     yield alone("fuzzing", TESTS / "fuzz/run", "--seed", seed, "--seconds", 30, has_totals=False)
 
 
+def benchmarks() -> Iterator[Job]:
+    """Brief runs of the benchmarks that no test uses.  They must finish, and their figures are not checked."""
+    bench = ROOT / "tools/bench"
+    for script, options in {"crowd.py": "--seconds 1 --dir /tmp", "fleet.py": "--tls 20 --plain 100 --dir /tmp",
+                            "leases.py": "--leases 2000 --dir /tmp", "overload.py": "--seconds 1 --dir /tmp",
+                            "wait_loops.py": ""}.items():
+        yield alone(f"bench/{script}", *isolated(bench / script, BUILD, *options.split()), has_totals=False)
+    yield alone("bench/python_client.py", *isolated(
+        "env", f"PYTHONPATH={ROOT}/tools/clients/python", BUILD / "tools/holdfast", "dev", "--",
+        bench / "python_client.py", "--locks", 20, "--seconds", 2), has_totals=False)
+
+
 def deploy(*names: str) -> list[Job]:
     return [alone(f"deploy/{name}", TESTS / "deploy" / name) for name in names]
 
@@ -95,7 +107,9 @@ def instrumented(label: str, suites: set[str]) -> list[Job]:
 # The suites that have jobs of their own, in the order in which their jobs run if they need the whole machine.
 SUITES: dict[str, Callable[[], Iterable[Job]]] = {
     "lint": linters,
-    "e2e": lambda: [*EndToEnd(BUILD).modules(), Job("queue", [str(TESTS / "python"), "-m", "runner.test_queue"])],
+    "e2e": lambda: [*EndToEnd(BUILD).modules(),
+                    *(Job(f"runner/{name}", [str(TESTS / "python"), "-m", f"runner.test_{name}"])
+                      for name in ("queue", "check"))],
     "previous-release": lambda: old_tests.jobs(BUILD, list(RELEASES)[-1:], is_short=True),
     "released": lambda: old_tests.jobs(BUILD, list(RELEASES), is_short=True),
     "old-tests": lambda: old_tests.jobs(BUILD, list(RELEASES)),
@@ -106,6 +120,9 @@ SUITES: dict[str, Callable[[], Iterable[Job]]] = {
                          alone("unstable/quick", TESTS / "deploy/first_hour", "--tests", "sid",
                                "unit", "model", "sim", "smoke")],
     "stress": stress,
+    "benchmarks": benchmarks,
+    # 27 workers use each of the nine ways of locking on each of the three mounts.
+    "soak": lambda: [alone("soak", TESTS / "soak", "--minutes", 10, "--workers", 27, has_totals=False)],
     "mutations": lambda: [alone("mutations", TESTS / "sim/mutations")],
     "spin": lambda: [alone("spin", TESTS / "spin/run")],
     "asan-unit": lambda: labelled("asan", [
