@@ -3,6 +3,23 @@
     tests/differential/run BUILDDIR [OPTION...]
 
 Exit status: 0 only the allowed differences occurred; 1 a sequence failed; 2 invalid usage.
+
+Up to six processes of two to four users make the calls. The sequences vary groups, umasks, modes and owners, and
+include sticky and set-group-ID directories. The test compares results, names, attributes, contents and whether the
+ctime changed after each step, and all descriptors and locks at the end.
+
+Only the DIFFERENCES FROM A LOCAL DISK of holdfast-files(7) are allowed, each under a precondition in `refusals.py`. The
+test fails if that list differs from `differences.py`.
+
+    -o files,persist -n 50000 --first-seed 1 --keep-going   search for long, and group the failures by kind
+    -o default -n 20000 --keep-going                        search on default mounts (default/trial.py)
+    -o files --seed 58                                      print one sequence
+    -o files --replay FILE                                  replay a failure, which is printed in minimized form
+    --local                                                 check the test itself on two local directories
+
+Only one process is active at a time, so `taskset -c 0` speeds up a search. The generator omits calls with several
+correct outcomes: blocking calls that convert a lock or could deadlock, changes to a lease that has a hard link, and
+changes to a lease's mode or owner by another process of its user or root.
 """
 import argparse
 import os

@@ -4,7 +4,7 @@
  *   cc -shared -fPIC -o other_mount.so other_mount.c
  *   unshare -m env LD_PRELOAD=$PWD/other_mount.so SIDES=A:B PROGRAM...
  *
- * Inherited descriptors stay on the parent's mount.  docs/internals/testing.md describes the use. */
+ * Inherited descriptors stay on the parent's mount.  tests/interop/README.md describes the use. */
 #define _GNU_SOURCE
 #include <limits.h>
 #include <pthread.h>

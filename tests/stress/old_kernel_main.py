@@ -11,6 +11,9 @@
 
 Each cluster case and each module of mount tests boots its own User-mode Linux, which has one slow processor.
 Ends with a line "N passed, N failed, N skipped".  Exit status: 0 if no test failed.
+
+The kernels are downloaded into the build directory, and need an x86-64 host. A system call takes tens of microseconds
+there. They have no /proc/PID/syscall, and their wchan is meaningless.
 """
 import argparse
 import os

@@ -11,6 +11,18 @@ Prints Markdown tables of medians, in which a result that misses its target is m
 minutes and needs root and `tools/deps peers`.  BUILDDIR must contain the built programs.
 
 Exit: 0 done, even if a target is missed; 1 a measurement failed; 2 usage error.
+
+- Rounds. Each library and baseline is one process from `tools/bench/library_load`, which warms up and then stays
+  connected. The processes take turns, in an order that reverses with each round. A ratio is the median of the rounds'
+  ratios, so it can differ from the ratio of the two medians.
+- Cycles. Each cycle creates a lock object for the same free name, acquires it and releases it. A bare loop uses the
+  language's standard HTTP client, encodes and decodes JSON, and checks the status. It has no timeouts, retries or
+  renewals.
+- Client CPU is the user and system time of all threads of the process, on the first selected network.
+- Waiters. One process with a limit of 1,024 descriptors starts all tasks or goroutines together. Each holds one of ten
+  slots for 1 ms. The same client also holds an unrelated lock with a TTL of 3 s; the row fails if that lock is lost or
+  any call fails. *Growth* divides the time per task of the largest run by that of the smallest, so 1 is linear.
+  Descriptors are counted every 100 ms.
 """
 import argparse
 import os

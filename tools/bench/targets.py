@@ -9,6 +9,13 @@ idle and a crowded host.  Needs root and takes about five minutes.  Both builds 
 docs/internals/benchmarking.md shows how to build a release.
 
 Exit: 0 done; 1 a measurement failed; 2 usage error.
+
+The `cpu` rows give the daemon's CPU time per call, first on an idle host and then with 1,000 holders, 10,000 open
+descriptors, 10,000 threads and one lost lock.
+
+The `trips` rows count the round trips and syncs that a shell command waits for. The tool times the command without
+delays, with round trips of 30 ms and with syncs of 30 ms, and divides the extra time by 30 ms. Each command runs
+shortly after its previous use (`--pause`) and after an idle period (`--idle`).
 """
 import argparse
 import os

@@ -2,6 +2,18 @@
 
 A third mount, which has the option `files`, observes the cluster after each step.  It shows the contents of locked
 files, and does not change what the default mounts know.
+
+Up to four processes of up to three users, and their children, lock, wait, write, link, rename and remove. Leases expire
+and locks are broken. After each change, the third mount must show the model's names, contents, owners, holders and
+waiters, and `fsync` must succeed for each holder and fail for each lost lock. A lease expires only when a step shortens
+its TTL and waits for its end.
+
+`open_cases.py` lists the calls whose result the model leaves open. A sequence ends with the latest of them, without
+blocking, and `properties.py` checks exclusion and contents across it. The others are skipped and counted. This mode has
+no subdirectories, attribute changes or linked leases. A descriptor has both kinds of locks only on a pinned lease.
+
+In every eighth sequence, the owners of a lease pin and lock it. These locks must exclude the other owners, leave the
+lease in place and end with it. Their grants have no order, so only one owner waits at a time.
 """
 import contextlib
 import errno

@@ -1,4 +1,8 @@
-"""A real browser, driven by WebDriver (W3C) with nothing but the standard library: Debian's chromium."""
+"""A real browser, driven by WebDriver (W3C) with nothing but the standard library: Debian's chromium.
+
+HOLDFAST_PICTURES=DIR saves the screenshots in an existing directory. DIR must not be under /tmp, because each test has
+a private /tmp.
+"""
 import base64
 import contextlib
 import http.client

@@ -6,7 +6,9 @@ A block's language determines how it is tested:
     ```console   a session: lines with "$ " (and "> " for the rest of a command) are run, the lines below each
                  are its output.  Numbers, times, ids and the width of columns may differ, words may not; a
                  line "..." stands for any lines.
-    others       not run
+                 The exit status is checked only if a nonzero `status` is given.
+    SNIPPETS     run by example_table.py or case_client_packages.py
+    NOT_RUN      not run; any other language, or none, fails the test
 
 Comments directly above a block control it, as in <!-- host: a -->; see COMMENTS.  Each block runs in a new shell in
 root's home, where web1 has a no-op program ./work. ssh, scp and systemctl work on all machines (tests/e2e/machine).

@@ -1,7 +1,19 @@
 """The check that ends a test with faults: the service makes progress although some hosts stay dead.
 
 Hosts that hold and wait for the test's locks die, together with the largest minority of nodes.  Then every live waiter
-must be served, no read may show a dead holder, and each way of locking must succeed on each name."""
+must be served, no read may show a dead holder, and each way of locking must succeed on each name.
+
+A service that refuses every request never has two holders, so a chaos run and both concurrent tests end with this
+check. New mounts lock the test's names (those of the last five rounds in a concurrent test), and three names also get
+waiters. The dead nodes include the leader if there are several nodes.
+
+- Every live waiter must be served: `flock`, `fcntl`, and a wait lease over HTTP.
+- No mount or gateway may show a dead holder, even of a name that no client requests.
+- `O_EXCL`, `mkdir`, `symlink`, `link`, `rename`, `flock`, `fcntl`, `holdfast run` and HTTP must each succeed on each
+  name without waiting. A failed attempt is repeated only if it took over 0.5 s, because a stall can end a session.
+
+Each wait has a limit of 90 s, which only catches hangs. The simulator checks the time bounds.
+"""
 import contextlib
 import errno
 import fcntl

@@ -1,4 +1,7 @@
-"""Scripted jobs, and the events that make a mount stop them."""
+"""Scripted jobs, and the events that make a mount stop them.
+
+A starved daemon is simulated: it is paused while /proc shows it as runnable.
+"""
 import contextlib
 import fcntl
 import os

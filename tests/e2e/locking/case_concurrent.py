@@ -4,7 +4,11 @@
 Processes and threads use the same three names, while a relay delays, drops and cuts the traffic of the mounts.  Each
 round has a new directory, and tests/linear/file_model.py checks its history.
 
-    case_concurrent.py BUILDDIR [ROUNDS]"""
+    case_concurrent.py BUILDDIR [ROUNDS]
+
+A lock may be lost only if its mount reports a lost session. The test does not cover leases, shared locks or blocking
+calls. For a longer search, set HOLDFAST_TEST_SEED, and run it under tests/isolate with 10000 rounds.
+"""
 # seconds: 37
 import contextlib
 import errno

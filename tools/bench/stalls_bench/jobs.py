@@ -1,4 +1,10 @@
-"""The row of tools/bench/stalls in which a mount stops many jobs on a host with many open files."""
+"""The row of tools/bench/stalls in which a mount stops many jobs on a host with many open files.
+
+The row `stop 100 jobs` uses a mount with `lost=TERM,grace=1s`, and 100 unrelated processes with 1,000 descriptors each.
+Its clients break 100 locks concurrently. Each job has had a step with a thread, and has a child that ignores SIGTERM.
+The measurement ends when all children are killed, and one more job must survive. A replaced daemon counts as an
+infinite turn.
+"""
 import contextlib
 import functools
 import os
