@@ -164,9 +164,10 @@ void host_check_request_timeout(void)
 void host_check_pid_namespace(bool unseen_by_uid)
 {
     if (process_pid_namespace() != 0)
-        LOG_WARN("cannot identify processes outside this container: their leases are not "
-                 "auto-renewed, and the option unseen= decides who may renew and release them; if "
-                 "such processes use this mount, run the mount in the host's PID namespace",
+        LOG_WARN("cannot identify processes outside this container: lost= does not stop them, "
+                 "their leases are not auto-renewed, and the option unseen= decides who may renew "
+                 "and release them; if such processes use this mount, run the mount in the host's "
+                 "PID namespace",
                  "unseen=%s", unseen_by_uid ? "uid" : "token");
 }
 

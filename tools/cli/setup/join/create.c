@@ -172,6 +172,9 @@ int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n
     if (!cli->json)
         (void)printf("The cluster is running, with this host as node %" PRIu64 ".%s\n", node.id,
                      mounted == EXIT_DONE ? "  Its locks are in " HOST_MOUNT_POINT "." : "");
+    if (!cli->json && !was_complete)
+        (void)printf("By default, a partitioned host's jobs keep running; the mount options "
+                     "lost=TERM,grace=5s,lost_scope=renewed stop them.\n");
     if (!was_complete)
         RETURN_IF_FAILED(invite(cli, opt, &node, invitations));
     else if (!cli->json)
