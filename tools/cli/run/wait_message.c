@@ -42,22 +42,23 @@ static void print_waiting(const struct run *r, unsigned i, struct bytes held, co
         text_add(&text, buf_bytes(&who));
         buf_deinit(&who);
     }
-    if (r->cli->timeout_given &&
-        !r->lock->wait_given) /* In flock(1), that option limits the wait. */
+    /* In flock(1), --timeout limits the wait. */
+    if (r->cli->timeout_given && !r->lock->wait_given)
         buf_printf(&text, "; to limit this wait, use --wait instead of --timeout");
     cli_report("%s %.*s", r->wait_prefix, (int)text.size, (const char *)text.data);
     buf_deinit(&text);
 }
 
-/* Replace the owner string in the result of a refused attempt with the text of `ls`. */
-static void name_holder(struct run *r, const Hf__Hold *h)
+/* Replace the owner string in the result of a refused attempt with the text of `ls`.
+ * @other_path: the path of `h` if it is not the requested one, and otherwise empty. */
+static void name_holder(struct run *r, const Hf__Hold *h, struct bytes other_path)
 {
     struct holder holder = holder_of_hold(h);
     struct buf text = BUF_INIT, escaped = BUF_INIT;
     if (holder_chose_owner(&holder) && holder_is_process(&holder))
         buf_printf(&text, "%.*s, ", (int)h->owner.len, (const char *)h->owner.data);
     holder_describe(&text, &holder);
-    text_add(&escaped, buf_bytes(&text));
+    cli_add_holder(&escaped, buf_bytes(&text), other_path);
     (void)snprintf(r->outcome.holder, sizeof r->outcome.holder, "%.*s", (int)escaped.size,
                    (const char *)escaped.data);
     buf_deinit(&text);
@@ -79,9 +80,8 @@ static bool print_holder(struct run *r, const Hf__Node *node)
             if (bytes_equal(pack_bytes(node->holds[k]->owner), bytes_str(r->owner)))
                 continue;
             if (r->wait_prefix == NULL)
-                name_holder(r, node->holds[k]);
-            else if (node->holds[k]->token !=
-                     r->shown_token) /* One hold may block several locks. */
+                name_holder(r, node->holds[k], bytes_equal(held, wanted) ? bytes_str("") : held);
+            else if (node->holds[k]->token != r->shown_token) /* It may block several locks. */
                 print_waiting(r, i, held, node->holds[k]);
             r->shown_token = node->holds[k]->token;
             return true;
