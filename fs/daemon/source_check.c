@@ -23,13 +23,13 @@
 #define RESTART_MS 2000u /* No daemon renews the locks during this check. */
 #define PAUSE_S    2u
 
-struct probe {
+struct source_probe {
     const struct daemon_config *config;
     uint64_t session_id; /* 0: any cluster is accepted. */
     struct client *client;
 };
 
-static _Noreturn void refuse(const struct probe *p, const char *why)
+static _Noreturn void refuse(const struct source_probe *p, const char *why)
 {
     LOG_ERROR("cannot serve the existing mount with this configuration; check source= and tls=",
               "source=%s why=%s", log_quote(bytes_str(p->config->options->source)),
@@ -39,7 +39,7 @@ static _Noreturn void refuse(const struct probe *p, const char *why)
 
 static void on_reply(void *arg, const struct client_reply *reply)
 {
-    const struct probe *p = arg;
+    const struct source_probe *p = arg;
     char why[CLIENT_REASON_BYTES];
     client_reason(p->client, why, sizeof why);
     if (reply->status != 0)
@@ -49,7 +49,7 @@ static void on_reply(void *arg, const struct client_reply *reply)
     _exit(0);
 }
 
-static _Noreturn void query(struct probe *p, uint64_t timeout_ms)
+static _Noreturn void query(struct source_probe *p, uint64_t timeout_ms)
 {
     char agent[VERSION_AGENT_BYTES], addresses[DAEMON_ADDRESSES_BYTES], *message = NULL;
     uv_loop_t loop;
@@ -79,7 +79,7 @@ static bool responds(const struct daemon_config *config, uint64_t session_id, ui
     (void)signal(SIGCHLD, SIG_DFL);
     pid_t pid = fork();
     if (pid == 0)
-        query(&(struct probe){config, session_id, NULL}, timeout_ms);
+        query(&(struct source_probe){config, session_id, NULL}, timeout_ms);
     while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR) {
     }
     return status == 0;
