@@ -46,9 +46,9 @@ def test_old_mount_resumes_if_its_successor_dies():
     with mounted("take_over") as m, open(m.path("locked"), "w", encoding="utf-8") as mine:
         fcntl.flock(mine, fcntl.LOCK_EX)
         before = m.daemon()
-        # Validating the received state needs a file of the same size.
+        # Validating the received state needs a file of the same size.  TSan would first write one in TMPDIR.
         done = subprocess.run(["sh", "-c", 'ulimit -f 0 && exec "$@"', "sh", *m.argv()], check=False, timeout=60,
-                              capture_output=True, text=True)
+                              capture_output=True, text=True, env={**os.environ, "TMPDIR": "/nonexistent"})
         assert done.returncode == -signal.SIGXFSZ, done
         wait_for(lambda: m.daemon() not in (None, before))
         assert m.process.alive()
