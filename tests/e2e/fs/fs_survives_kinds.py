@@ -184,7 +184,8 @@ class LimitedMount(Mount):
     """A mount with a low file size limit."""
 
     def argv(self):
-        return ["prlimit", "--fsize=100000", *super().argv()]
+        # TSan would write a larger file in TMPDIR.
+        return ["env", "TMPDIR=/nonexistent", "prlimit", "--fsize=100000", *super().argv()]
 
 
 def test_file_size_limit_disables_only_crash_recovery():
