@@ -5,7 +5,7 @@
 
 The steps are those of docs/operations/upgrade.md, on four hosts with a real systemd.  tests/deploy/packages provides
 DIR, a Debian system with python3, iproute2 and the old packages installed.  Both sets of packages are in its directory
-/home/new/holdfast.  DIR is not modified.
+/home/new/holdfast.  DIR is not modified.  The mounts have lost=, so a wrong signal ends a job and fails the test.
 """
 import contextlib
 import json
@@ -119,7 +119,7 @@ class Workload:
 
     def tokens(self):
         return {lock["path"]: [hold["token"] for hold in lock["holds"]] for lock in query(self.admin, "ls")["locks"]
-                if lock["path"] not in ("contended", "count", "step")}
+                if not lock["path"].startswith(("contended", "count", "step", "to-stop-"))}
 
     def queue(self):
         """Wait until every waiter is queued, and return the order of those that do not use HTTP.
@@ -154,6 +154,24 @@ class Workload:
               f"{len(self.history.tokens)} history records")
 
 
+def start_job_to_stop(host):
+    """Enable lost= on the host's mount, and start a job that records its signal."""
+    host.run("systemctl stop holdfast-mount@locks && echo lost=TERM,grace=5s >>/etc/holdfast/mounts/locks.conf && "
+             "systemctl start holdfast-mount@locks")
+    host.write("/root/until-signal", "trap 'echo signaled; exit' TERM; echo held; while :; do sleep 1; done\n")
+    job = Job(host, f"to-stop-{host.name}", f"flock /locks/to-stop-{host.name} sh until-signal")
+    wait_for(f"{job.name} to hold its lock", 90, job.output, pause=0.2)
+    return job
+
+
+def check_only_a_loss_signals(admin, job):
+    """The upgraded daemon must still know the jobs that started under the old one."""
+    equal(job.output(), "held\n", f"the output of {job.name}")
+    admin.run(f"holdfast break {job.name} --token {query(admin, f'show {job.name}')['holds'][0]['token']}")
+    wait_for(f"the signal for {job.name}", 90, lambda: "signaled" in job.read("out"), pause=0.2)
+    job.host.run(f"true 9<>/locks/.wait=60s/{job.name}")
+
+
 def install(host, age):
     """Install the old or the new packages, and wait until every daemon runs the installed program."""
     host.run(f"{APT} --allow-downgrades install /home/new/holdfast/{age}/*.deb", seconds=300)
@@ -186,6 +204,7 @@ def upgrade(hosts):
         copy_libraries(host)
     for host in nodes.values():  # Without the default delay of 10 minutes, only --hold keeps the level from rising.
         host.run("echo level-wait 1s >>/etc/holdfast/node.conf")
+    jobs_to_stop = [start_job_to_stop(host) for host in hosts]
     workload = Workload(hosts, gateways)
     level = query(a, "cluster level")["level"]
     workload.verify(f"started at level {level}")
@@ -213,6 +232,9 @@ def upgrade(hosts):
     workload.verify(f"reached level {held['level_newest']}")
     b.run("systemctl restart holdfast-gateway")  # Its waiters retry, while those on `web` keep their earlier requests.
     workload.verify("restarted a gateway")
+    for job in jobs_to_stop:
+        check_only_a_loss_signals(a, job)
+    workload.verify("stopped one job on each host")
     a.run("holdfast backup check locks.db && holdfast backup save after-upgrade.tar.gz")
     workload.finish()
 
