@@ -13,7 +13,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 
 def main(t):
     require("interop", "zsh", "fish")
-    argv = [os.path.join(HERE, "..", "unit", "test_cli_help.py"), t.program("holdfast"), "OtherShells"]
+    argv = [os.path.join(HERE, "..", "unit", "programs", "test_cli_help.py"), t.program("holdfast"), "OtherShells"]
     done = subprocess.run(argv, capture_output=True, text=True, check=False)
     equal(done.returncode, 0, f"exit status of the completion tests\n{done.stdout}{done.stderr}")
 
