@@ -28,10 +28,10 @@ def can_lock(fd: int) -> bool:
 
 
 def possible_targets(model: Model, d: Description) -> list[File | None]:
-    """A descriptor whose binding is open can refer to any file that has had its name."""
+    """A descriptor whose binding is open can refer to the file that it opened, or any that has had its name."""
     if is_binding_open(model, d):
         return [file for file in model.files
-                if file is d.candidate or d.name in (*file.all_names, *model.names_of(file))]
+                if file in (d.candidate, d.opened) or d.name in (*file.all_names, *model.names_of(file))]
     return [model.target(d)]
 
 
