@@ -12,6 +12,7 @@
 #include "fs/ops/small_file_change.h"
 #include "fs/ops/write_draft.h"
 #include "fs/sys/open_files.h"
+#include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
 
 #include <errno.h>
@@ -25,6 +26,13 @@ static bool has_missed_rename(const struct file_change *c)
     return c->code == LOCK_NOT_HELD && c->target.file_id == 0 && c->inode->file_id != 0 &&
            c->holder != NULL && lock_owner_holds(c->holder) && !c->holder->lost &&
            fuse_request_waiting(&c->request);
+}
+
+/* Limit a change by name to a file that another mount may have stored. */
+static void store_no_file(Hf__Command *command)
+{
+    command->flags &= ~LOCK_F_MAKE;
+    command->uid = command->gid = command->perm = UINT32_MAX;
 }
 
 /* ---- WRITE -------------------------------------------------------------------------------- */
@@ -54,7 +62,7 @@ static void on_written(struct file_change *c, int error)
             (void)fs_reply_write(request, c->context);
     } else if (has_missed_rename(c)) {
         small_file_ops_write(fuse_request_hand_over(&c->request), c->handle, buf_bytes(&c->text),
-                             c->offset, c->offset < 0);
+                             c->offset, c->offset < 0, false);
     } else if ((c->code == LOCK_CONFLICT ||
                 (c->code == LOCK_NOT_FOUND && inode_is_lease(c->inode))) &&
                !fs->options->files && fuse_request_waiting(&c->request)) {
@@ -98,8 +106,21 @@ static void address_file_of_lease(struct file_change *c, Hf__Command *command)
     }
 }
 
-void small_file_ops_write(
-    fuse_req_t req, struct handle *handle, struct bytes text, off_t off, bool is_append)
+static void on_late_text_written(struct file_change *c, int error)
+{
+    if (c->code == LOCK_NOT_FOUND)
+        LOG_WARN_LIMITED(
+            "write refused: the lock is no longer held; stop the work, and acquire the lock again",
+            "path=%s pid=%d", log_quote(bytes_str(c->target.path)), c->request.caller.pid);
+    on_written(c, error);
+}
+
+void small_file_ops_write(fuse_req_t req,
+                          struct handle *handle,
+                          struct bytes text,
+                          off_t off,
+                          bool is_append,
+                          bool is_late)
 {
     Hf__Command command = HF__COMMAND__INIT;
     uint64_t at = off > 0 ? (uint64_t)off : 0;
@@ -111,7 +132,8 @@ void small_file_ops_write(
     if (text.size > room)
         text.size = room; /* A short write; the next write fails with EFBIG. */
     struct target target = target_of_inode(handle->inode);
-    struct file_change *c = file_change_new(req, &target, handle->inode, handle, on_written);
+    struct file_change *c = file_change_new(req, &target, handle->inode, handle,
+                                            is_late ? on_late_text_written : on_written);
     c->context = text.size;
     c->offset = is_append ? -1 : (off_t)at;
     buf_add(&c->text, text.data, text.size);
@@ -124,6 +146,8 @@ void small_file_ops_write(
     if (inode_is_lease(handle->inode) && !handle->fs->options->files &&
         (command.flags & LOCK_F_MAKE) == 0)
         address_file_of_lease(c, &command); /* on_written() retries a rejected write as a note. */
+    if (is_late)
+        store_no_file(&command);
     command.flags |= is_append ? LOCK_F_APPEND : 0;
     command.start = is_append ? 0 : at;
     file_change_send(c, &command);
@@ -428,10 +452,8 @@ bool small_file_ops_setattr(
         return true;
     }
     file_change_fill(c, &command);
-    if (empties_name) { /* Another mount may have stored a file, but this call stores none. */
-        command.flags &= ~LOCK_F_MAKE;
-        command.uid = command.gid = command.perm = UINT32_MAX;
-    }
+    if (empties_name)
+        store_no_file(&command);
     if (prepares && lease != NULL) {
         if (handle_lease(handle) != lease && !fuse_request_owns(&c->request, lease)) {
             file_change_end(c, EPERM);

@@ -10,9 +10,14 @@ struct file_change;
 
 /* Write to an open file, creating it in the cluster if it is not stored there yet.
  *
- * @is_append: write at the file's current end, ignoring `off`. */
-void small_file_ops_write(
-    fuse_req_t req, struct handle *handle, struct bytes text, off_t off, bool is_append);
+ * @is_append: write at the file's current end, ignoring `off`.
+ * @is_late:   the caller has lost a lease at this name, so fail with ESTALE instead of creating the file. */
+void small_file_ops_write(fuse_req_t req,
+                          struct handle *handle,
+                          struct bytes text,
+                          off_t off,
+                          bool is_append,
+                          bool is_late);
 
 /* Handle OPEN with O_TRUNC of a file that has content; replies after the truncation.
  *

@@ -171,14 +171,14 @@ static void write_contents(struct write_call *w, struct fuse_request *r, const s
     struct handle *h = w->handle;
     struct bytes data = bytes_of(w->data.data, w->size);
     /* Neither a late note nor the first bytes of a renewal may leave a file, which would block O_EXCL. */
-    bool is_late = is_at_free_name(h, former) &&
-                   (is_late_note(h, r, former) ||
-                    (w->plan.n_steps == 0 && w->plan.next.state == LINE_WAITING));
+    bool may_be_command = w->plan.n_steps == 0 && w->plan.next.state == LINE_WAITING;
+    bool is_late = is_at_free_name(h, former) && (may_be_command || is_late_note(h, r, former));
     if (is_late)
         referent_apply(h, ON_USE);
     h->report_start = 0;
     handle_changed(h);
-    if (is_late || handle_lost(h)) {
+    /* For a descriptor of the name, only the cluster knows whether that name is still free. */
+    if ((is_late && (may_be_command || inode_is_lease(h->inode))) || handle_lost(h)) {
         finish(w, r, file_change_lost_errno(h->fs));
         return;
     }
@@ -191,7 +191,8 @@ static void write_contents(struct write_call *w, struct fuse_request *r, const s
     } else if (w->n_done != LINE_TAKEN) {
         discard_line(h);
     }
-    small_file_ops_write(fuse_request_hand_over(r), h, data, (off_t)w->offset, w->is_append);
+    small_file_ops_write(fuse_request_hand_over(r), h, data, (off_t)w->offset, w->is_append,
+                         is_late);
     call_free(w);
 }
 
@@ -304,7 +305,7 @@ void ops_write(fuse_req_t req,
         return;
     }
     if (handle_is_plain(h) && !cluster_lacks_files(fs) && !was_note) {
-        small_file_ops_write(req, h, bytes_of(data, size), off, is_append);
+        small_file_ops_write(req, h, bytes_of(data, size), off, is_append, false);
         return;
     }
     struct write_call *w = call_new(req, h);

@@ -44,6 +44,26 @@ def test_late_text_fails_only_if_the_lost_lease_had_a_command():
         check_all(check, itertools.product((b"renew\n", b"keep\n", b"note\n"), (True, False)))
 
 
+def test_late_text_reaches_a_file_that_another_host_stores_after_the_open():
+    def check(successor, text):
+        a, b = race.hosts()
+        path, seen = lease(a.path("job")), Path(b.path("job"))
+        lose(race, a)
+        with open(path, "wb", buffering=0) as late, Helper() as other:
+            other.ok({"file": f"echo 1 >{seen}", "lease": f"(set -C; echo renew >{seen})",
+                      "flock": f"exec 9>>{seen}; flock 9", "none": "true"}[successor])
+            assert attempt(late.write, text) == {"file": "ok", "lease": "EPERM"}.get(successor, "ESTALE")
+        if successor == "file":
+            assert seen.read_bytes() == text
+        elif successor == "lease":
+            assert not show(str(seen)).get("note")
+        else:
+            wait_for(lambda: not seen.exists())
+
+    with racing() as race:
+        check_all(check, itertools.product(("file", "lease", "flock", "none"), (b"step 2\n", b"step 2")))
+
+
 def test_each_spelling_renews_a_lease_and_fails_after_its_loss():
     def check(text):
         a, b = race.hosts()
