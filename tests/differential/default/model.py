@@ -181,7 +181,7 @@ class Model:
             self.displace(name)
             d.file.lease, d.file.lessee = d, process
         elif file is None:
-            d.creates_on_close = bool(flags & os.O_TRUNC)
+            d.opened_free_name, d.creates_on_close = True, bool(flags & os.O_TRUNC)
         elif file.is_stored or file.lease:
             d.file = d.opened = file
             if flags & os.O_TRUNC and file.is_stored:

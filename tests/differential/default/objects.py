@@ -49,6 +49,7 @@ class Description:
     has_requested_setlk: bool = False
     awaits_report: bool = False  # It has opened a lease, or a held lock read-only, and has not read yet.
     note_end: int = -1  # The offset after its latest note.
+    opened_free_name: bool = False
     creates_on_close: bool = False
     inode: int = 0  # The inode number at its first lock request.
 

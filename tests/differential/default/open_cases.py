@@ -23,8 +23,11 @@ def may_be_busy(model: Model, process: Process, step: Step) -> bool:
 
 
 def may_be_late_note(model: Model, process: Process, step: Step, d: Description | None) -> bool:
-    """Whether ESTALE is correct too, because the former holder of an expired lease writes to the free name."""
-    if step.op != "pwrite" or not d or d.file or model.target(d):
+    """Whether ESTALE is correct too, because the former holder of an expired lease would store a file."""
+    if step.op != "pwrite" or not d or d.file:
+        return False
+    if (file := model.target(d)) and (file.is_stored or file.lease or not d.opened_free_name or model.holds(d) or
+                                      any(process.descends_from(lock.process) for lock in file.locks)):
         return False
     return any(name == d.name and process.descends_from(holder) for holder, name in model.expired)
 

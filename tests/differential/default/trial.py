@@ -115,12 +115,14 @@ class DefaultTrial:
             removed = model.names.get(step.args[0]) if step.op == "unlink" else None
             # unlink waits only for the release of the first of the caller's locks.
             releases_several = bool(removed and sum(process.descends_from(lock.process) for lock in removed.locks) > 1)
+            is_late = may_be_late_note(model, process, step, description)
             allowed = {errno.EBUSY: may_be_busy(model, process, step),
-                       errno.ESTALE: (may_be_fenced(model, process, step, description) or
-                                      may_be_late_note(model, process, step, description))}
+                       errno.ESTALE: is_late or may_be_fenced(model, process, step, description)}
             if any(allowed.values()):
                 got = process.on_mount.call(encode(step, description))
                 if allowed.get(-got.result):
+                    if is_late:  # An empty file would block O_EXCL too.
+                        description.creates_on_close = False
                     for name in step.args:
                         model.look_up(process, name)
                     raise Refused(-got.result)
