@@ -101,6 +101,7 @@ class DeadHolder(NamedTuple):
 
             service.make_directories(dead, kind)
             events = stack.enter_context(contextlib.closing(Events(service.gateway, f"/locks/{dead}/events")))
+            events.until("state")  # A grant before this event gets no event of its own.
             watcher = stack.enter_context(inotify.Inotify())
             host = stack.enter_context(Host(service, TTL_S, self.failure))
             host.start(kind, self.mode, dead).expect("held")

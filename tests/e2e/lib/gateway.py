@@ -201,12 +201,14 @@ class Events:
         raise Failed(f"no event within {seconds} s")
 
     def until(self, name, seconds=60):
-        while True:
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
             event = self.next(seconds)
             if event is None:
                 raise Failed(f"the stream ended before '{name}' (seen: {self.seen})")
             if event[0] == name:
                 return event[1]
+        raise Failed(f"no event '{name}' within {seconds} s (last seen: {self.seen[-20:]})")
 
     def close(self):
         self.connection.close()
