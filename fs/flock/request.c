@@ -108,6 +108,21 @@ unlocks_released_lease(const struct handle *h, uint64_t owner, const struct lock
     return l != NULL && lock_owner_locks_lease(l) && !l->adopted->lost;
 }
 
+static void mark_locked(struct handle *h)
+{
+    if (h->was_locked)
+        return;
+    h->was_locked = true;
+    if (h->inode->pinned == 0)
+        inode_pin_number(h->inode, h->inode->file);
+    /* The kernel may still cache the number that the inode had as a name. */
+    if (h->inode->pinned != h->inode->number && h->referent.scope == SCOPE_FILE_OR_NAME)
+        fs_notify_attr_changed(h->fs, h->inode->number);
+    /* The cached status report still shows the previous holder. */
+    handle_drop_snapshot(h);
+    handle_changed(h);
+}
+
 void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want)
 {
     /* A replayed request may have ended the lease itself, or have a grant to roll back. */
@@ -119,8 +134,16 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
         return;
     }
     struct lock_owner *l = owner_for(h, want, owner);
+    if (l == NULL && want->mode == RANGE_NONE) {
+        (void)fs_reply_err(req, 0); /* Nothing is locked. */
+        return;
+    }
     if (l != NULL)
         lock_owner_use_handle(l, h);
+    /* An interrupted fcntl(2) can resume through another descriptor, which needs these changes too. */
+    mark_locked(h);
+    if (want->mode != RANGE_NONE)
+        referent_apply(h, ON_USE);
     struct lock_request *r = NULL;
     if (l != NULL && want->mode != RANGE_NONE && !is_lost)
         r = lock_request_find_interrupted(l, want, fuse_req_ctx(req)->pid);
@@ -128,33 +151,16 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
         lock_request_resume(r, req, h);
         return;
     }
-    if (l == NULL && want->mode == RANGE_NONE) {
-        (void)fs_reply_err(req, 0); /* Nothing is locked. */
-        return;
-    }
     r = lock_request_new(h->fs);
     fuse_request_init(&r->request, req, lock_request_interrupted);
     r->handle = h;
     handle_ref(h);
-    if (!h->was_locked) {
-        h->was_locked = true;
-        if (h->inode->pinned == 0)
-            inode_pin_number(h->inode, h->inode->file);
-        /* The kernel may still cache the number that the inode had as a name. */
-        if (h->inode->pinned != h->inode->number && h->referent.scope == SCOPE_FILE_OR_NAME)
-            fs_notify_attr_changed(h->fs, h->inode->number);
-        /* The cached status report still shows the previous holder. */
-        handle_drop_snapshot(h);
-        handle_changed(h);
-    }
     r->want = *want;
     r->request.waits_for_lock = want->sleep && want->mode != RANGE_NONE;
-    if (want->mode != RANGE_NONE) {
-        referent_apply(h, ON_USE);
+    if (want->mode != RANGE_NONE)
         r->process = fuse_request_process(&r->request); /* An unlock does not need the process. */
-    } else {
+    else
         fuse_request_commit(&r->request, NULL);
-    }
     if (r->want.pid == 0)
         r->want.pid = r->process.pid;
     if (l != NULL)

@@ -57,6 +57,28 @@ def test_signal_interrupts_a_wait_for_a_lock():
             Call(fcntl.flock, held, fcntl.LOCK_EX).returned()  # The interrupted request leaves no lock behind.
 
 
+def test_descriptor_that_repeats_an_interrupted_wait_counts_as_locked():
+    def wait_twice(first, second):
+        results.append(attempt(wait_fcntl, first))
+        wait_fcntl(second)
+
+    with racing() as race, handled_signal() as interrupt:
+        (a, b), results = race.hosts(), []
+        first, second, holder = (os.open(host.path("job"), os.O_RDWR | os.O_CREAT | os.O_TRUNC) for host in (a, a, b))
+        wait_fcntl(holder)
+        thread = Call(wait_twice, first, second)
+        wait_for(lambda: b"waiters=1" in os.getxattr(b.path("job"), "user.holdfast.report"))
+        interrupt(thread)
+        assert wait_for(lambda: results) == ["EINTR"]
+        fcntl.lockf(holder, fcntl.LOCK_UN)
+        thread.returned()
+        fcntl.lockf(first, fcntl.LOCK_UN)
+        for fd in holder, first, second:
+            os.close(fd)
+        race.settle()
+        assert not os.path.exists(b.path("job")), "the close has stored a file, as if the descriptor had never locked"
+
+
 def test_grant_to_an_interrupted_wait_is_released():
     """The grant arrives while the mount waits for a restart of the call.  That wait is short, so the test repeats."""
     with racing("files") as race, handled_signal() as interrupt:
