@@ -46,7 +46,8 @@ def closed(node, action="drop"):
 def no_new_connections(node, action):
     """Close both ports of a node, but keep the established connections."""
     ports = f"{node.raft_port}, {node.client_port}"
-    return firewall("no_new", f"tcp dport {{ {ports} }} tcp flags & (syn | ack) == syn {action};")
+    return firewall(f"no_new_{action.split()[0]}",
+                    f"tcp dport {{ {ports} }} tcp flags & (syn | ack) == syn {action};")
 
 
 def read(path):
@@ -181,6 +182,7 @@ def new_clients_need_no_new_connection_to_the_leader(c, a, leader):
                    for entry in os.scandir(f"/proc/{leader.process.pid}/fd"))
 
     before = n_sockets()
+    rejecting = contextlib.ExitStack()
     with no_new_connections(leader, "drop"):
         subprocess.run([c.test.program("holdfast"), "--cluster", c.addresses(), "--tls", c.tls("client/test"),
                         "--timeout", "60s", "run", "--ttl", "10m", "without-a-mount", "--", "true"], check=True)
@@ -188,7 +190,9 @@ def new_clients_need_no_new_connection_to_the_leader(c, a, leader):
         leader_authorizes_the_client(c, late, leader)
         done = as_user(c, "run", "--ttl", "10m", a.path("old-mount"), "--", "true")
         equal(done.returncode, 0, f"a command on a mount that is still connected: {done.stderr}")
-    with no_new_connections(leader, "reject with tcp reset"):
+        # The two rules overlap, because `late` would use any gap between them to connect directly.
+        rejecting.enter_context(no_new_connections(leader, "reject with tcp reset"))
+    with rejecting:
         gateway_is_ready_and_delivers_events(c, late, leader)
         large_response_arrives_whole(c, late)
         address = wait_for("the status", 60, lambda: "forwarded_to" in (s := status(late)) and s["address"])
