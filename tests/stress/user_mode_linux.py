@@ -92,6 +92,22 @@ def mount_file_systems(build):
         os.symlink("/proc/self/fd" + target, "/dev/" + name)
 
 
+def hide_installed_programs(directory):
+    """tests/isolate would use an overlay, but Linux 5.10 cannot open the host's files through one."""
+    entries = list(os.scandir(directory))
+    links = {entry.name: os.readlink(entry) if entry.is_symlink() else f".host/{entry.name}"
+             for entry in entries if "holdfast" not in entry.name}
+    if len(links) == len(entries):
+        return
+    copy = tempfile.mkdtemp(dir="/run")
+    os.chmod(copy, 0o755)
+    os.mkdir(f"{copy}/.host")
+    for name, target in links.items():
+        os.symlink(target, f"{copy}/{name}")
+    subprocess.run(["mount", "--bind", directory, f"{copy}/.host"], check=True)
+    subprocess.run(["mount", "--rbind", copy, directory], check=True)
+
+
 def enable_modules(directory):
     """Let the kernel load modules on demand.  Devices need their module in advance, because there is no udev."""
     with open("/run/modprobe", "w") as f:
@@ -108,6 +124,9 @@ def first_process(directory, build, command, env):
     try:
         mount_file_systems(build)
         enable_modules(directory)
+        if os.uname().release.startswith("5.10."):
+            for programs in "/usr/bin", "/usr/sbin", "/usr/local/bin", "/usr/local/sbin":
+                hide_installed_programs(programs)
         process = subprocess.Popen(command)
         while (ended := os.wait())[0] != process.pid:  # As PID 1, also reap orphans.
             pass
