@@ -61,7 +61,8 @@ static bool is_elsewhere(const struct lock_request *r, uint64_t file_id)
     struct target now = target_of_inode(r->handle->inode);
     if (l->ranges.n > 0)
         return false;
-    if (now.file_id == 0)
+    /* An inode that is bound under another name leaves its waiter in the list of the former name. */
+    if (now.file_id == 0 || (l->file->file_id == 0 && l->handle->inode->file_id != 0))
         return lock_file_find(fs, &now) != l->file;
     return (r->by_name || l->scope != SCOPE_FILE_OR_NAME) && !l->by_path &&
            !cluster_lacks_ids(fs) && file_id != now.file_id;
