@@ -3,7 +3,8 @@
  *
  * Each text is unique and all have the same length, so a text identifies its writer.  All workers
  * switch to new names every few seconds, because an operation with an unknown result may take
- * effect at any later time, which would make a name uncheckable. */
+ * effect at any later time, which would make a name uncheckable.  Each history has its own names, because
+ * it is checked without the writes of the others. */
 #include "tests/linear/worker.h"
 
 #include <errno.h>
@@ -87,7 +88,7 @@ void small_files_cycle(struct worker *w)
     /* Sometimes use the names of an earlier period. */
     uint64_t epoch = worker_now_ns() / NAMES_NS;
     bool looks_back = random_below(&w->random, 8) == 0;
-    (void)snprintf(path, sizeof path, "file%" PRIu64 "/%" PRIu64, i,
+    (void)snprintf(path, sizeof path, "file%" PRIu64 "/%s-%" PRIu64, i, w->history,
                    looks_back ? epoch - 1 - random_below(&w->random, 3) : epoch);
     if (looks_back)
         read_text(w, path);

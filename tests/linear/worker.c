@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -459,6 +460,7 @@ int main(int argc, char **argv)
     struct sigaction alarm_action = {.sa_handler = on_alarm};
     (void)sigaction(SIGTERM, &term, NULL);
     (void)sigaction(SIGALRM, &alarm_action, NULL);
+    w.history = basename(dirname(argv[7]));
     w.style = styles;
     while (w.style->name != NULL && strcmp(w.style->name, argv[2]) != 0)
         w.style++;

@@ -47,8 +47,9 @@ struct style {
 
 struct worker {
     const struct style *style;
-    char name[24]; /* p and the process id. */
-    char at[64];   /* " at=MOUNT": the mount that resolves its names. */
+    char name[24];       /* p and the process id. */
+    char at[64];         /* " at=MOUNT": the mount that resolves its names. */
+    const char *history; /* The name of the directory of its log. */
     uint64_t ttl_ns;
     unsigned n_locks;
     unsigned n; /* Operations so far. */
