@@ -68,13 +68,20 @@ static struct conn *holder_of(const struct listener *l, const struct lock_hold_v
     return NULL;
 }
 
+/* The holds that need no further probe. */
+struct probed {
+    uint64_t token; /* All holds up to this one. */
+    /* All ranges of this owner, whose release the lock table does not show yet.  May be empty. */
+    struct bytes path, owner;
+};
+
 /* Search for the conflicting hold with the lowest token, so that holders are probed in grant order.
  */
 struct holder_search {
     const struct listener *listener;
     const struct lock_command *command;
     struct bytes at; /* The path that is being searched. */
-    uint64_t after;  /* Holds up to this token have been probed. */
+    struct probed probed;
     unsigned n;
     struct conn *holder; /* NULL until a hold is found. */
     struct lock_hold_view hold;
@@ -88,8 +95,11 @@ static bool visit_hold_at(void *arg, struct bytes path, const struct lock_hold_v
     const struct lock_command *c = s->command;
     if (++s->n > LOOKS_MAX)
         return false;
+    if (h->token <= s->probed.token ||
+        (bytes_equal(h->owner, s->probed.owner) && bytes_equal(path, s->probed.path)))
+        return true;
     /* The caller's own session needs no probe, and its release may precede this command. */
-    if (h->token <= s->after || (s->holder != NULL && h->token >= s->hold.token) ||
+    if ((s->holder != NULL && h->token >= s->hold.token) ||
         (h->mode != LOCK_EXCLUSIVE && c->mode != LOCK_EXCLUSIVE) ||
         bytes_equal(h->owner, c->owner) || h->session_id == c->session_id)
         return true;
@@ -184,19 +194,18 @@ static void probe_free(struct holder_probe *q)
 
 /* Find or create the probe for the next hold that conflicts with `command`.
  *
- * @after: skip holds up to this token.
  * @races_rename: set to true if a pending rename or link involves the command's path.
  * Return: NULL if no holder needs to be probed. */
 static struct holder_probe *find_probe(struct listener *l,
                                        const struct lock_command *command,
-                                       uint64_t after,
+                                       struct probed probed,
                                        bool *races_rename)
 {
     struct access_state state = l->config.state(l->config.arg);
     struct lock_resolved storage;
     if (!state.ready || lock_resolve(state.table, command, &storage, &command) != LOCK_OK)
         return NULL;
-    struct holder_search s = {.listener = l, .command = command, .after = after};
+    struct holder_search s = {.listener = l, .command = command, .probed = probed};
     search_path(&s, state.table, command->paths[0]);
     const struct pending_rename *m = TAILQ_FIRST(&l->renames);
     for (unsigned n = 0; m != NULL && n < LOOKS_MAX; n++, m = TAILQ_NEXT(m, link)) {
@@ -256,7 +265,7 @@ bool holder_probe_defer(struct listener *l,
         command->n_paths != 1 || l->n_tries >= TRIES_MAX)
         return false;
     bool races_rename = false;
-    struct holder_probe *q = find_probe(l, command, 0, &races_rename);
+    struct holder_probe *q = find_probe(l, command, (struct probed){0}, &races_rename);
     if (q == NULL)
         return false;
     struct deferred *t = xmalloc(sizeof *t + packed.size);
@@ -292,13 +301,13 @@ static void submit_all(struct listener *l, struct deferred_list *tries)
     }
 }
 
-/* Probe the next conflicting hold above the token `after`, or submit `t` if there is none. */
-static void probe_next(struct listener *l, struct deferred *t, uint64_t after)
+/* Probe the next conflicting hold, or submit `t` if there is none. */
+static void probe_next(struct listener *l, struct deferred *t, struct probed probed)
 {
     struct lock_command tried;
     struct holder_probe *q = NULL;
     if (now(l) < t->due_ns && translate_parse(&l->arena, bytes_of(t->packed, t->size), &tried) == 0)
-        q = find_probe(l, &tried, after, &t->races_rename);
+        q = find_probe(l, &tried, probed, &t->races_rename);
     if (q != NULL)
         wait_for(q, t);
     else
@@ -342,7 +351,7 @@ bool holder_probe_confirmed(struct conn *c, const struct lock_command *command)
     while ((t = TAILQ_FIRST(&tries)) != NULL) {
         TAILQ_REMOVE(&tries, t, link);
         if (t->races_rename)
-            probe_next(c->listener, t, token);
+            probe_next(c->listener, t, (struct probed){.token = token});
         else
             submit(c->listener, t);
     }
@@ -358,15 +367,17 @@ void holder_probe_released(struct conn *c, const struct lock_command *command)
     if (q == NULL)
         return;
     struct deferred_list tries = TAILQ_HEAD_INITIALIZER(tries);
-    uint64_t token = q->hold.token;
+    struct probed probed = {q->hold.token, keep(q->path), keep(q->hold.owner)};
     struct deferred *t;
     TAILQ_CONCAT(&tries, &q->tries, link);
     TAILQ_CONCAT(&tries, &q->late, link);
     probe_free(q);
     while ((t = TAILQ_FIRST(&tries)) != NULL) {
         TAILQ_REMOVE(&tries, t, link);
-        probe_next(l, t, token); /* A shared lock may have other holders. */
+        probe_next(l, t, probed); /* A shared lock may have other holders. */
     }
+    free((void *)(uintptr_t)probed.path.data);
+    free((void *)(uintptr_t)probed.owner.data);
 }
 
 /* ---- Timeouts and disconnects -------------------------------------------------------------- */

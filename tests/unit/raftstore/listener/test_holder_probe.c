@@ -33,7 +33,7 @@ static uint64_t step(struct scene *s, struct lock_command c)
 {
     struct lock_effects e;
     c.seq = ++s->n;
-    c.end = LOCK_RANGE_END;
+    c.end = c.end != 0 ? c.end : LOCK_RANGE_END;
     lock_step(s->table, s->n, &c, &e);
     assert_int_equal(e.result.code, LOCK_OK);
     return e.result.session_id;
@@ -238,6 +238,29 @@ static void test_shared_holders_are_probed_in_turn(void **state)
     end(&s);
 }
 
+static void test_one_release_ends_the_probes_of_all_ranges_of_its_owner(void **state)
+{
+    static const char *const owners[] = {"one", "one", "one", "two"};
+    struct scene s;
+    (void)state;
+    begin(&s, 1);
+    for (uint64_t i = 0; i < 4; i++)
+        step(&s, (struct lock_command){.op = LOCK_OP_ACQUIRE,
+                                       .session_id = s.sessions[0],
+                                       .paths = {bytes_str("c")},
+                                       .n_paths = 1,
+                                       .owner = bytes_str(owners[i]),
+                                       .mode = LOCK_EXCLUSIVE,
+                                       .kind = LOCK_KIND_POSIX,
+                                       .start = 10 * i,
+                                       .end = 10 * i + 1});
+    say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "c", "mine");
+    expect_question(&s, "one");
+    say(&s.holder, s.sessions[0], LOCK_OP_RELEASE, "c", "one");
+    expect_question(&s, "two");
+    end(&s);
+}
+
 static void test_holder_is_probed_behind_a_hold_of_the_callers_session(void **state)
 {
     struct scene s;
@@ -413,6 +436,7 @@ int main(void)
         cmocka_unit_test(test_request_proceeds_when_the_holder_confirms_its_lock),
         cmocka_unit_test(test_release_by_the_holder_precedes_deferred_requests),
         cmocka_unit_test(test_shared_holders_are_probed_in_turn),
+        cmocka_unit_test(test_one_release_ends_the_probes_of_all_ranges_of_its_owner),
         cmocka_unit_test(test_ineligible_holds_are_not_probed),
         cmocka_unit_test(test_holder_is_probed_behind_a_hold_of_a_disconnected_session),
         cmocka_unit_test(test_tree_lock_conflicts_are_probed),
