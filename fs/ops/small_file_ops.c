@@ -10,9 +10,9 @@
 #include "fs/fuse/reply.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"
+#include "fs/ops/write.h"
 #include "fs/ops/write_draft.h"
 #include "fs/sys/open_files.h"
-#include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
 
 #include <errno.h>
@@ -109,9 +109,7 @@ static void address_file_of_lease(struct file_change *c, Hf__Command *command)
 static void on_late_text_written(struct file_change *c, int error)
 {
     if (c->code == LOCK_NOT_FOUND)
-        LOG_WARN_LIMITED(
-            "write refused: the lock is no longer held; stop the work, and acquire the lock again",
-            "path=%s pid=%d", log_quote(bytes_str(c->target.path)), c->request.caller.pid);
+        write_on_late_text_refused(c->handle, &c->request);
     on_written(c, error);
 }
 

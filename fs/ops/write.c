@@ -101,6 +101,12 @@ static void log_refusal(const struct handle *h, const struct fuse_request *r, in
 #undef LOG_REFUSAL
 }
 
+void write_on_late_text_refused(struct handle *h, const struct fuse_request *r)
+{
+    log_refusal(h, r, ESTALE);
+    discard_line(h);
+}
+
 /* Reply to `r`, which has the call's FUSE request, and free the call. */
 static void finish(struct write_call *w, struct fuse_request *r, int error)
 {

@@ -64,6 +64,19 @@ def test_late_text_reaches_a_file_that_another_host_stores_after_the_open():
         check_all(check, itertools.product(("file", "lease", "flock", "none"), (b"step 2\n", b"step 2")))
 
 
+def test_refused_late_text_is_not_part_of_the_next_note():
+    with racing() as race:
+        a, _ = race.hosts()
+        path = lease(a.path("job"))
+        lose(race, a)
+        with open(path, "wb", buffering=0) as late:
+            assert attempt(late.write, b"refused ") == "ESTALE"
+            lease(str(path))
+            late.seek(len(b"refused "))
+            late.write(b"accepted\n")
+        assert show(str(path))["note"] == "accepted"
+
+
 def test_each_spelling_renews_a_lease_and_fails_after_its_loss():
     def check(text):
         a, b = race.hosts()
