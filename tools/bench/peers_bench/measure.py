@@ -14,7 +14,7 @@ import peers_services as services
 import silent_failure
 import slow_network
 from peers_bench.limits import CLIENTS, FLEET_MOUNTS
-from peers_bench.table import CYCLES_ONLY, FAILOVER, Figures, short_seconds
+from peers_bench.table import CYCLES_ONLY, FAILOVER, Figures, short_seconds, expected_figures
 
 import cluster as lib  # type: ignore[import]  # harness sets the import path.
 
@@ -145,7 +145,7 @@ def measure_running(load: Load, seconds: int, on_loopback: bool) -> None:
     load.record(lambda: load.run("handoff", WAITING, short), handovers="handovers_per_s")
     if load.side.key == "etcd":  # This service's queue is slower than polling.
         load.record(lambda: load.run("handoff", WAITING, short, "--poll"), handovers_polled="handovers_per_s")
-    if load.side.load != "wait":  # A wait directory has no report.
+    if "reads_64" in expected_figures(load.side.key, on_loopback):
         load.record(lambda: load.run("read", CLIENTS, short), reads_64="reads_per_s")
     if on_loopback and load.side.key in FAILOVER:
         load.record(lambda: load.gap(lambda pid: os.kill(pid, signal.SIGKILL)), gap_ms="gap_ms")

@@ -74,6 +74,7 @@ CLIENT_LABELS = {
 }
 
 CYCLES_ONLY = {"holdfast-excl-dirs", "holdfast-fleet-reopen", "holdfast-fleet-excl", "holdfast-fleet-excl-dirs"}
+WITHOUT_READS = {"holdfast-wait"}  # A wait directory has no report.
 # A mount fails over in the same way for every kind of lock, so one of its rows is enough.
 FAILOVER = {"holdfast-reopen", "holdfast-http", "holdfast-native", "etcd", "zookeeper"}
 FAILOVER_FIGURES = ("gap_ms", "silent_gap_ms")
@@ -105,7 +106,9 @@ def short_seconds(seconds: int) -> int:
 def expected_figures(side: str, on_loopback: bool) -> set[str]:
     figures = {"cycles_64", "cpu_us"}
     if side not in CYCLES_ONLY:
-        figures |= {"acquire_ms", "cycles_1", "handovers", "reads_64"}
+        figures |= {"acquire_ms", "cycles_1", "handovers"}
+        if side not in WITHOUT_READS:
+            figures.add("reads_64")
         if on_loopback:
             figures |= {"memory_mib", *(FAILOVER_FIGURES if side in FAILOVER else ())}
     return figures

@@ -82,6 +82,8 @@ class Table(unittest.TestCase):
         del r["rows"]["holdfast-fleet-excl"]  # It runs only on the 1 ms network.
         r["rows"]["zookeeper"][0]["cycles_1"] = None  # A failed measurement does not prevent writing.
         del r["rows"]["redlock"][0]["gap_ms"]  # It has no leader.
+        for network in "rows", "slow_rows":
+            r[network]["holdfast-wait"] = [{key: value for key, value in FIGURES.items() if key != "reads_64"}]
         self.assertEqual(peers_table.missing(r), [])
         del r["rows"]["etcd"][0]["silent_gap_ms"]
         del r["slow_rows"]["holdfast-fleet-excl"]
