@@ -30,7 +30,8 @@ class CrashingMount(Mount):
     """A mount whose daemon crashes when it logs a signal that it has sent."""
 
     def argv(self):
-        asan = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
+        # AddressSanitizer would turn the crash into an exit, after which the supervisor starts no daemon.
+        asan = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0:handle_abort=0"
         return ["env", f"LD_PRELOAD={BUILD}/tests/e2e/deathio.so", f"ASAN_OPTIONS={asan}",
                 "DEATHIO_WRITE=signaling the holder of a lost lock", *super().argv()]
 
@@ -92,6 +93,7 @@ def check_crash_after_signal(options, acquire):
             assert holder.stdout.readline() == "signaled\n"
             wait_for(lambda: not is_running(daemon))
         wait_for(lambda: 'lost" path="job"' in mount.process.text())  # The next daemon logs this after its signals.
+        assert mount.daemon() not in (daemon, None)
         report, _ = holder.communicate("\n")
         assert report == "once\n", (report, holder.returncode)
 
