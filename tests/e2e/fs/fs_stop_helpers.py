@@ -33,7 +33,7 @@ CASES = {
     "failure with a terminal": (False, "open_terminal()", step(GROUP, TAKE, FAIL)),
     "other session with a terminal": (False, "open_terminal()", step(SESSION, TAKE)),
     "two helpers": (True, step(step(TAKE))),
-    "failure below a helper": (False, step(FAILED)),
+    "failure below a helper": (False, "adopt_orphans()", step(FAILED)),
     "failure above a helper": (False, step(step(TAKE), FAIL)),
     "late exit above a helper": (False, step(step(TAKE), LINGER)),
     "other group above a helper": (False, step(GROUP, step(TAKE))),

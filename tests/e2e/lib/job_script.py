@@ -8,6 +8,8 @@ import sys
 import termios
 import time
 
+PR_SET_CHILD_SUBREAPER = 36
+
 
 def path(name):
     return os.path.join(sys.argv[1], name)
@@ -42,6 +44,12 @@ def renew(name, by_token=False):
 
 def open_terminal():
     fcntl.ioctl(os.openpty()[1], termios.TIOCSCTTY, 0)
+
+
+def adopt_orphans():
+    """Keep init from reaping an orphan, whose exit status Linux before 6.15 would then no longer report."""
+    import ctypes  # The import is slow, and few jobs need it.
+    assert ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1) == 0
 
 
 def report(name):
