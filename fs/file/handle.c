@@ -106,3 +106,12 @@ void handle_closed(struct handle *h)
     LIST_REMOVE(h, in_inode);
     saved_end(&h->fs->saved, &h->saved);
 }
+
+void handle_discard_line(struct handle *h)
+{
+    if (h->line.text.size == 0)
+        return;
+    h->line.text.size = 0;
+    h->line.state = LINE_ENDED;
+    handle_changed(h);
+}

@@ -10,9 +10,9 @@
 #include "fs/fuse/reply.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"
-#include "fs/ops/write.h"
 #include "fs/ops/write_draft.h"
 #include "fs/sys/open_files.h"
+#include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
 
 #include <errno.h>
@@ -39,13 +39,16 @@ static void store_no_file(Hf__Command *command)
 
 static void on_noted(struct lease_change *a, int error)
 {
+    struct handle *handle = handle_find(a->request.fs, a->context);
+    if (error != 0 && handle != NULL)
+        handle_discard_line(handle);
     /* The lease has ended.  A descriptor of the name stays valid if the lease was not the caller's. */
     if (error == ENOENT)
         fuse_request_reply_errno(&a->request,
                                  a->command.only != 0 || a->token != 0 ? ESTALE : EPERM);
     fuse_req_t request = error == 0 ? fuse_request_take(&a->request) : NULL;
     if (request != NULL)
-        (void)fs_reply_write(request, a->context);
+        (void)fs_reply_write(request, a->note.size);
 }
 
 static void on_written(struct file_change *c, int error)
@@ -74,11 +77,14 @@ static void on_written(struct file_change *c, int error)
                                        .only = is_of_lease ? c->inode->id : 0,
                                        .note = buf_bytes(&c->text)};
         lease_change_start(fuse_request_hand_over(&c->request), &target, c->handle, &note,
-                           c->context, on_noted);
-    } else if (c->code == LOCK_CONFLICT) {
-        fuse_request_reply_errno(&c->request, EPERM);
-    } else if (c->code == LOCK_NOT_FOUND || c->code == LOCK_NO_PARENT) {
-        fuse_request_reply_errno(&c->request, ESTALE); /* The file was removed after the open. */
+                           c->handle->number, on_noted);
+    } else {
+        handle_discard_line(c->handle);
+        if (c->code == LOCK_CONFLICT)
+            fuse_request_reply_errno(&c->request, EPERM);
+        else if (c->code == LOCK_NOT_FOUND || c->code == LOCK_NO_PARENT)
+            fuse_request_reply_errno(&c->request,
+                                     ESTALE); /* The file was removed after the open. */
     }
 }
 
@@ -109,7 +115,9 @@ static void address_file_of_lease(struct file_change *c, Hf__Command *command)
 static void on_late_text_written(struct file_change *c, int error)
 {
     if (c->code == LOCK_NOT_FOUND)
-        write_on_late_text_refused(c->handle, &c->request);
+        LOG_WARN_LIMITED(
+            "write refused: the lock is no longer held; stop the work, and acquire the lock again",
+            "path=%s pid=%d", log_quote(bytes_str(c->target.path)), c->request.caller.pid);
     on_written(c, error);
 }
 

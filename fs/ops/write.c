@@ -65,15 +65,6 @@ static void take_line(struct handle *h, struct write_plan *plan)
     handle_changed(h);
 }
 
-static void discard_line(struct handle *h)
-{
-    if (h->line.text.size == 0)
-        return;
-    h->line.text.size = 0;
-    h->line.state = LINE_ENDED;
-    handle_changed(h);
-}
-
 static struct lease *lease_of(const struct handle *h)
 {
     struct target target = target_of_inode(h->inode);
@@ -101,12 +92,6 @@ static void log_refusal(const struct handle *h, const struct fuse_request *r, in
 #undef LOG_REFUSAL
 }
 
-void write_on_late_text_refused(struct handle *h, const struct fuse_request *r)
-{
-    log_refusal(h, r, ESTALE);
-    discard_line(h);
-}
-
 /* Reply to `r`, which has the call's FUSE request, and free the call. */
 static void finish(struct write_call *w, struct fuse_request *r, int error)
 {
@@ -119,7 +104,7 @@ static void finish(struct write_call *w, struct fuse_request *r, int error)
     if (error == 0)
         take_line(h, &w->plan);
     else if (!keeps_line)
-        discard_line(h);
+        handle_discard_line(h);
     if (error == 0 && w->size > 0) {
         struct lease *lease = lease_of(h);
         if (draft_is_kept(lease) && (lease == h->lease || fuse_request_owns(r, lease)))
@@ -195,7 +180,7 @@ static void write_contents(struct write_call *w, struct fuse_request *r, const s
         take_line(h, &w->plan);
         request_progress_set(h->fs, r->unique, LINE_TAKEN);
     } else if (w->n_done != LINE_TAKEN) {
-        discard_line(h);
+        handle_discard_line(h);
     }
     small_file_ops_write(fuse_request_hand_over(r), h, data, (off_t)w->offset, w->is_append,
                          is_late);

@@ -10,6 +10,7 @@ from cluster import wait_for
 from gate import QUERY
 from mountlib import Helper, Mount, acquire, is_blocked, program, show
 from races import attempt, check_all, racing
+from stopping_jobs import crash
 
 # seconds: 6
 OPTIONS = None
@@ -65,16 +66,27 @@ def test_late_text_reaches_a_file_that_another_host_stores_after_the_open():
 
 
 def test_refused_late_text_is_not_part_of_the_next_note():
-    with racing() as race:
-        a, _ = race.hosts()
+    def check(has_successor, restarts):
+        a, b = race.hosts()
         path = lease(a.path("job"))
         lose(race, a)
         with open(path, "wb", buffering=0) as late:
-            assert attempt(late.write, b"refused ") == "ESTALE"
+            if has_successor:
+                with Helper() as other:
+                    other.ok(f"(set -C; echo renew >{b.path('job')})")
+                    assert attempt(late.write, b"refused ") == "EPERM"
+                    other.ok(f"rm {b.path('job')}")
+            else:
+                assert attempt(late.write, b"refused ") == "ESTALE"
+            if restarts:
+                crash(a.mount)
             lease(str(path))
             late.seek(len(b"refused "))
             late.write(b"accepted\n")
         assert show(str(path))["note"] == "accepted"
+
+    with racing() as race:
+        check_all(check, itertools.product((False, True), repeat=2))
 
 
 def test_each_spelling_renews_a_lease_and_fails_after_its_loss():
