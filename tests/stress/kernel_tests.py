@@ -43,6 +43,9 @@ TOO_SLOW = {
     "fs_wait_access.test_modes_allow_the_same_users_as_holdfast_run": "starts more than 100 processes",
 }
 
+# A guest is so slow that it kills these jobs within the mount's margin of 250 ms only with a processor of its own.
+ALONE = {"fs_lost_trees"}
+
 
 def matches(test, name):
     return test.startswith(name) if name.startswith("fs_") else test == name
@@ -90,5 +93,5 @@ def jobs(build: Path, versions=tuple(RELEASES), names=(), is_short=False) -> lis
             boot = ["taskset", "--cpu-list", str(processors[i % len(processors)]), str(TESTS / "python"), "-m",
                     "user_mode_linux", version, str(build)]
             found.append(Job(f"linux-{version}/{job.name}", [*boot, *job.command], 3 * job.seconds + 15, 1800,
-                             has_totals=job.has_totals))
+                             has_totals=job.has_totals, is_alone=job.name in ALONE))
     return found
