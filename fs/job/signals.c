@@ -2,6 +2,7 @@
 #include "fs/job/internal.h"
 
 #include "raftstore/base/log.h"
+#include "raftstore/client/deadline.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -93,9 +94,10 @@ static uint64_t due_boot_ns(const struct stopping *s, const struct member *m)
 {
     if (m->state == MEMBER_WAITING && (m->job->n_searches == 0 || s->is_late))
         return 0;
-    return m->state == MEMBER_KILLED || m->order.plan.signal == SIGKILL
-               ? STOP_NEVER
-               : m->order.plan.kill_boot_ns;
+    const struct stop_plan *plan = &m->order.plan;
+    if (m->state == MEMBER_KILLED || plan->signal == SIGKILL)
+        return STOP_NEVER;
+    return deadline_kill_start(plan->kill_boot_ns, stop_plan_is_final(plan) ? s->n_to_kill : 0);
 }
 
 /* Notice exits, and record new children while their parent is alive. */
@@ -117,6 +119,11 @@ uint64_t stopping_step(struct stopping *s)
     long cost = 0;
     stopping_sync(s);
     searches_step(s);
+    s->n_to_kill = 0;
+    FOREACH_MEMBER(m, s)
+    {
+        s->n_to_kill += m->state != MEMBER_KILLED && stop_plan_is_final(&m->order.plan);
+    }
     uint64_t now_boot_ns = clock_boot_ns(clock_system()), next_boot_ns = STOP_NEVER;
     FOREACH_MEMBER(m, s)
     {

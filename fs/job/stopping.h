@@ -48,6 +48,7 @@ struct stopping {
     uint64_t n_cached;        /* `search` has read nothing before this many were queued. */
     bool has_new_members;     /* Their other locks have not been offered. */
     bool is_late;             /* The search is long, and no grace period gives it time. */
+    size_t n_to_kill;         /* The members whose SIGKILL was outstanding at the last step. */
     uint32_t next_polled;     /* A PID, or 0 for the first member. */
     uint64_t poll_boot_ns;
 };

@@ -9,6 +9,9 @@
 /* Killing the processes of many jobs takes time, and must finish before the locks expire. */
 #define KILL_DIVISOR 8u
 #define KILL_MAX_NS  (250 * NS_PER_MS)
+/* That time suffices for KILL_FEW processes.  Each further one gets about three times its usual cost. */
+#define KILL_FEW     250u
+#define KILL_EACH_NS (NS_PER_MS / 2)
 
 static __int128 promise(uint64_t sent_boot_ns, uint64_t stamp_ns)
 {
@@ -62,4 +65,10 @@ uint64_t deadline_grace_end(uint64_t deadline_boot_ns, uint64_t now_boot_ns, uin
     if (deadline_boot_ns == 0 || deadline_boot_ns >= now_boot_ns + kill_ns)
         return now_boot_ns + grace_ns(grace_ms);
     return deadline_after_grace(deadline_boot_ns, grace_ms) - kill_ns;
+}
+
+uint64_t deadline_kill_start(uint64_t grace_end_boot_ns, uint64_t n_processes)
+{
+    uint64_t lead_ns = n_processes > KILL_FEW ? (n_processes - KILL_FEW) * KILL_EACH_NS : 0;
+    return grace_end_boot_ns > lead_ns ? grace_end_boot_ns - lead_ns : MIN(grace_end_boot_ns, 1);
 }

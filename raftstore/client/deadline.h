@@ -43,4 +43,8 @@ uint64_t deadline_after_grace(uint64_t deadline_boot_ns, uint64_t grace_ms);
  * @deadline_boot_ns: 0 if the hold has none. */
 uint64_t deadline_grace_end(uint64_t deadline_boot_ns, uint64_t now_boot_ns, uint64_t grace_ms);
 
+/* Return when to start killing this many processes, given the result of deadline_grace_end().
+ * The result is 0 only if `grace_end_boot_ns` is. */
+uint64_t deadline_kill_start(uint64_t grace_end_boot_ns, uint64_t n_processes);
+
 #endif

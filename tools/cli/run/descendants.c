@@ -339,20 +339,21 @@ bool descendants_are_visible(void)
     return !process_is_absent(-status);
 }
 
-/* Only kill(2) counts as evidence.  /proc fails alike for a hidden process and at a memory limit, where
- * a guard that began to renew the locks would block instead of ending the job. */
-bool descendants_have_foreign(const struct descendants *d)
+/* Only kill(2) identifies a foreign process.  /proc fails alike for a hidden process and at a memory
+ * limit, where a guard that began to renew the locks would block instead of ending the job. */
+size_t descendants_count(const struct descendants *d, bool *ret_has_foreign)
 {
     struct id_list tree = {0};
-    bool is_found = false;
-    if (proc_check_namespace() == 0)
-        id_list_add(&tree, (uint32_t)(d->guard != 0 ? d->guard : getpid()));
-    for (size_t i = 0; i < tree.n && !is_found; i++) {
-        is_found = kill((pid_t)tree.ids[i], 0) < 0 && errno == EPERM;
+    *ret_has_foreign = false;
+    if (proc_check_namespace() != 0)
+        return 0;
+    id_list_add(&tree, (uint32_t)(d->guard != 0 ? d->guard : getpid()));
+    for (size_t i = 0; i < tree.n; i++) {
+        *ret_has_foreign |= kill((pid_t)tree.ids[i], 0) < 0 && errno == EPERM;
         (void)process_list_children(tree.ids[i], SIZE_MAX, &tree);
     }
     free(tree.ids);
-    return is_found;
+    return tree.n - 1;
 }
 
 void descendants_open_children(struct descendants *d)

@@ -1,5 +1,6 @@
 #include "tools/cli/run/guard.h"
 
+#include "raftstore/client/deadline.h"
 #include "tools/cli/run/run.h"
 
 #include <errno.h>
@@ -31,7 +32,8 @@ struct guard {
     bool is_in_charge; /* The guard has signaled the loss, so `run` stays stopped. */
     uint64_t now_ns;
     uint64_t resident_ns;                /* When to lock memory; 0 afterwards. */
-    uint64_t kill_scan_ns, keep_scan_ns; /* When the next scans may start. */
+    uint64_t kill_scan_ns, late_scan_ns; /* When the next scans may start. */
+    size_t n_processes;    /* Of the job, as of the last scan; 0 unless a renewal is overdue. */
     uint64_t rest_kill_ns; /* When a service's descendants are killed; 0 while its command runs. */
     pid_t mlock_probe;     /* See become_resident(); 0 if there is none. */
     bool may_mlock;
@@ -134,7 +136,7 @@ static void end_job(struct guard *g)
 {
     struct job_state *s = g->state;
     uint64_t signal_ns = s->signal_boot_ns;
-    if (g->is_orphaned || is_due(g, s->kill_boot_ns)) {
+    if (g->is_orphaned || s->has_killed_early || is_due(g, s->kill_boot_ns)) {
         s->command_only = false;
         g->is_in_charge |= !atomic_exchange(&s->is_lost, true);
         kill_job(g);
@@ -150,20 +152,39 @@ static void end_job(struct guard *g)
     }
 }
 
+/* While a renewal is overdue, find out whether the job can be killed, and how long that takes. */
+static void scan_late_job(struct guard *g)
+{
+    if (g->state->is_keeping) /* A scan must not delay the renewals. */
+        return;
+    if (!g->is_orphaned && !is_due(g, g->state->late_boot_ns)) {
+        g->n_processes = 0;
+        return;
+    }
+    if (g->late_scan_ns <= g->now_ns) {
+        bool has_foreign;
+        g->n_processes = descendants_count(&g->descendants, &has_foreign);
+        g->state->is_keeping = has_foreign && g->config->keep_locks != NULL;
+        g->late_scan_ns = g->now_ns + SCAN_NS;
+    }
+    (void)is_due(g, g->late_scan_ns);
+}
+
+/* A large job is killed early, so that its last process ends before the locks expire. */
+static void end_large_job(struct guard *g)
+{
+    struct job_state *s = g->state;
+    if (s->is_lost && is_due(g, deadline_kill_start(s->kill_boot_ns, g->n_processes)) &&
+        g->now_ns < s->kill_boot_ns) {
+        s->has_killed_early = true;
+        kill_job(g);
+    }
+}
+
 /* A process that cannot be stopped, such as one under sudo(8), needs the locks until it exits. */
 static void keep_locks(struct guard *g)
 {
-    struct job_state *s = g->state;
-    if (g->config->keep_locks == NULL)
-        return;
-    if (!s->is_keeping && (g->is_orphaned || is_due(g, s->late_boot_ns))) {
-        if (g->keep_scan_ns <= g->now_ns) {
-            s->is_keeping = descendants_have_foreign(&g->descendants);
-            g->keep_scan_ns = g->now_ns + SCAN_NS;
-        }
-        (void)is_due(g, g->keep_scan_ns);
-    }
-    if (s->is_keeping) {
+    if (g->state->is_keeping) {
         g->config->keep_locks(g->config->keep_arg);
         (void)is_due(g, g->now_ns + TICK_NS);
     }
@@ -281,6 +302,8 @@ void guard_run(const struct guard_config *config)
         if (!is_over) {
             end_job(&g);
             end_rest(&g);
+            scan_late_job(&g);
+            end_large_job(&g);
             keep_locks(&g);
         }
         wait_for_event(&g, signal_fd, timer_fd);

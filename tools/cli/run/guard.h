@@ -44,9 +44,10 @@ struct job_state {
     atomic_uint n_stops;
     atomic_int status; /* The command's wait status, once `has_ended` is set. */
     atomic_bool has_ended;
-    atomic_bool is_empty;        /* All descendants have exited. */
-    atomic_bool has_killed_rest; /* Descendants of a service have outlasted the grace period. */
-    atomic_bool is_keeping;      /* The guard renews the locks. */
+    atomic_bool is_empty;         /* All descendants have exited. */
+    atomic_bool has_killed_rest;  /* Descendants of a service have outlasted the grace period. */
+    atomic_bool has_killed_early; /* The job is too large to wait for `kill_boot_ns`. */
+    atomic_bool is_keeping;       /* The guard renews the locks. */
 
     /* Written by both. */
     atomic_bool is_lost; /* The process that sets this sends the signal for lost locks. */

@@ -371,7 +371,8 @@ static int run_it(struct run *r, bool *ret_ran)
     while (!r->child.over && !r->gave_up)
         (void)uv_run(&cli->loop, UV_RUN_ONCE);
     (void)uv_timer_stop(&r->message_timer);
-    if (r->child.state->has_killed_rest && !r->lost && descendants_are_visible())
+    if ((r->child.state->has_killed_rest && !r->lost && descendants_are_visible()) ||
+        (r->child.state->has_killed_early && !r->child.is_killing))
         report_signal(r, "the grace period has ended", SIGKILL);
     (void)uv_prepare_stop(&r->publish);
     boot_timer_stop(client_timers(cli->client), &r->grace);

@@ -162,8 +162,8 @@ void descendants_stop(const struct descendants *d, int number, pid_t command, bo
 /* Return false if /proc is missing or shows another PID namespace, so that no descendant can be found. */
 bool descendants_are_visible(void);
 
-/* Return true if the job has a process that this one may not signal. */
-bool descendants_have_foreign(const struct descendants *d);
+/* Return the number of descendants.  @ret_has_foreign: the caller may not signal one of them. */
+size_t descendants_count(const struct descendants *d, bool *ret_has_foreign);
 
 /* Kill the children of this process, without the memory that a scan of /proc needs in the kernel.
  * Their children then take their place.  Needs descendants_open_children(). */

@@ -92,6 +92,17 @@ static void grace_period_leaves_time_to_kill_before_the_expiry(void **state)
     assert_int_equal(deadline_grace_end(end, end, 0), end);
 }
 
+static void killing_starts_earlier_only_for_many_processes(void **state)
+{
+    uint64_t end = 100 * NS_PER_S;
+    (void)state;
+    assert_int_equal(deadline_kill_start(end, 0), end);
+    assert_int_equal(deadline_kill_start(end, 250), end);
+    assert_int_equal(deadline_kill_start(end, 2250), end - NS_PER_S);
+    assert_int_equal(deadline_kill_start(NS_PER_S, 2250), 1);
+    assert_int_equal(deadline_kill_start(0, 2250), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -102,6 +113,7 @@ int main(void)
         cmocka_unit_test(grace_period_does_not_move_the_loss),
         cmocka_unit_test(grace_period_starts_at_the_deadline_at_the_latest),
         cmocka_unit_test(grace_period_leaves_time_to_kill_before_the_expiry),
+        cmocka_unit_test(killing_starts_earlier_only_for_many_processes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,88 @@
+#!/usr/bin/python3
+"""On a partitioned host, thousands of processes that ignore SIGTERM are killed before their lock is granted again."""
+# seconds: 120
+# sanitized: no
+import fcntl
+import os
+import signal
+import time
+from pathlib import Path
+
+import mountlib
+from cluster import check, equal, run_case
+from races import SHORT_SESSION, SHORT_TTL_MS, RequestGate, racing
+from scheduling import give_service_weight
+from stopping_jobs import Job, is_working
+
+N_PROCESSES, GRACE_S = 6000, 8
+OPTIONS = f"lost=TERM,grace={GRACE_S}s,{SHORT_SESSION}"
+# The workers inherit a signal mask that blocks SIGTERM, unless the options of posix_spawn() replace it.
+WORK = f"""
+signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+for _ in range({N_PROCESSES}):
+    os.posix_spawnp('sleep', ['sleep', '600'], os.environ, %s)
+stay('holder')"""
+IGNORES_SIGTERM, OBEYS_SIGTERM = WORK % "", WORK % "setsigmask=[]"
+
+
+class HostGate(RequestGate):
+    """A partition also cuts off `holdfast run`, which has a connection of its own."""
+
+    def admit(self, link, source, frame):
+        return super().admit(link, source, frame) and not self.is_partitioned
+
+
+def under_flock(work):
+    return "flock('job')" + work
+
+
+def under_run(work):
+    run = [mountlib.program("holdfast"), "run", f"--ttl={SHORT_TTL_MS}ms", f"--grace={GRACE_S}s"]
+    return f"os.execv({run[0]!r}, [*{run}, path('job'), '--', *sys.orig_argv[:-1], {work!r}])"
+
+
+def partition(job):
+    job.race.gate.partition()
+
+
+def suspend_run(job):
+    job.root.send_signal(signal.SIGSTOP)
+
+
+def job_ends_before_the_next_grant(job, fault):
+    def take():
+        fcntl.flock(job.other.open("job", os.O_RDWR | os.O_CREAT), fcntl.LOCK_EX)
+        return sum(map(is_working, [*reversed(workers), holder]))  # The youngest process is killed last.
+
+    holder = job.pid("holder")
+    workers = Path(f"/proc/{holder}/task/{holder}/children").read_text().split()
+    equal(len(workers), N_PROCESSES, "the number of workers")
+    taker = job.race.queue(take)
+    fault(job)
+    equal(taker.returned(), 0, "the number of processes that run at the next grant")
+
+
+def exited_workers_do_not_shorten_the_grace_period(job, fault):
+    fault(job)
+    job.wait_signaled("holder")
+    start = time.monotonic()
+    job.wait_exited("holder")
+    seconds = time.monotonic() - start
+    check(seconds > GRACE_S * 3 / 4, f"the holder was killed {seconds:.1f} s after its signal")
+
+
+def main(t):
+    t.need_fuse()
+    mountlib.BUILD = t.build
+    for lock, fault in (under_flock, partition), (under_run, partition), (under_run, suspend_run):
+        for test, work in ((job_ends_before_the_next_grant, IGNORES_SIGTERM),
+                           (exited_workers_do_not_shorten_the_grace_period, OBEYS_SIGTERM)):
+            print(test.__name__, lock.__name__, fault.__name__, flush=True)
+            with racing(OPTIONS, "", HostGate) as race, Job(race, lock(work)) as job:
+                give_service_weight(race.mounts[0].daemon(), race.mounts[0].process.pid)
+                job.pid("holder")
+                test(job, fault)
+
+
+if __name__ == "__main__":
+    run_case(main)
