@@ -156,6 +156,8 @@ def test_crash_between_the_signals_of_a_break_hides_no_member():
                 with tree, daemon_dies_at_signal(race.mounts[0], 6):
                     race.break_lock(tree.host, "job")
                     wait_for(f"the end of {tree.name}", 60, lambda: not tree.working_members())
+                # The lock of the exited job passes to this process, so its loss can fail a call of the next job.
+                wait_for(lambda: attempt(race.settle) == "ok")
 
 
 def test_shutdown_releases_a_lock_after_its_whole_job():
