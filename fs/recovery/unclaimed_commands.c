@@ -43,8 +43,9 @@ static void settle_lease(struct fs *fs, const char *path, const Hf__Command *com
     LOG_WARN("releasing a lease after a daemon restart: the outcome of the last request for the "
              "lease is unknown",
              "path=%s token=%" PRIu64, log_quote(bytes_str(path)), h->token);
-    if (h->state == LEASE_LIVE && command->op == LOCK_OP_RENAME)
-        lease_report(h, loss_cause(LOSS_UNCONFIRMED));
+    if (h->state == LEASE_LIVE) /* No request shows that the holder has given the lease up. */
+        lease_report(h,
+                     loss_cause(command->op == LOCK_OP_RENAME ? LOSS_UNCONFIRMED : LOSS_RELEASED));
     cluster_release(fs, path, h->token);
 }
 

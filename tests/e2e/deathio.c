@@ -7,6 +7,7 @@
  * DEATHIO_UNLINK  crash after reading the kernel's request to remove this name, once the writer of
  *                 the FIFO DEATHIO_UNTIL closes it
  * DEATHIO_RENAME  crash at the next rename after this many renames; child processes are exempt
+ * DEATHIO_IF      a text is fatal only while this file exists
  * DEATHIO_HANG    "sleep" or "spin": hang in this way instead of crashing */
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -32,8 +33,9 @@ static void die(void)
 
 static void die_of(const char *variable, const void *data, ssize_t size)
 {
-    const char *text = getenv(variable);
-    if (text != NULL && size > 0 && memmem(data, (size_t)size, text, strlen(text)) != NULL)
+    const char *text = getenv(variable), *condition = getenv("DEATHIO_IF");
+    if (text != NULL && size > 0 && memmem(data, (size_t)size, text, strlen(text)) != NULL &&
+        (condition == NULL || access(condition, F_OK) == 0))
         die();
 }
 

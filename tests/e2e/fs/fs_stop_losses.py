@@ -2,9 +2,11 @@
 import itertools
 import os
 import time
+from pathlib import Path
 
 from cluster import wait_for
 from gate import COMMAND
+from mountlib import BUILD, Mount
 from races import EXCL, SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, check_all, racing
 from stopping_jobs import Job, break_lock, crash, expire, release_by_token, started
 
@@ -96,6 +98,30 @@ def test_release_by_token_that_times_out_is_a_loss():
 
     with racing("lost=TERM,timeout=3s", "") as race:
         check_all(check, zip((race.gate.start_held, race.gate.start_applied)))
+
+
+class FatalReleaseMount(Mount):
+    """A mount whose daemon crashes on a written `release`, once the file `fatal` exists."""
+
+    def argv(self):
+        asan = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0:handle_abort=0"
+        return ["env", f"LD_PRELOAD={BUILD}/tests/e2e/deathio.so", f"ASAN_OPTIONS={asan}", "DEATHIO_HANDLE=release",
+                f"DEATHIO_IF={self.base}/fatal", *super().argv()]
+
+
+def test_release_by_token_that_no_daemon_can_replay_is_a_loss():
+    def check(code):
+        with racing("lost=TERM", "", mount_class=FatalReleaseMount) as race, Job(race, code) as job:
+            mount = race.mounts[0]
+            mount.cluster.test.faults = True
+            job.pid("holder")
+            release = race.gate.start_held(Path(job.host.path("job")).write_text, f"release {job.token('job')}\n")
+            Path(mount.base, "fatal").touch()
+            mount.kill_daemon()
+            assert attempt(release.returned) == "ETIMEDOUT"
+            job.wait_signaled("holder")
+
+    check_all(check, zip(("lease('job'); stay('holder')", "lease('job', 'keep'); stay('holder')")))
 
 
 def test_release_during_the_holders_call_is_a_loss_if_the_name_is_leased_again():
