@@ -771,6 +771,9 @@ void resume_on_answer(struct client *c, struct command *k, uint64_t granted_toke
  * effect. */
 bool resume_renews(struct client *c, uint64_t token);
 
+/* Return true if an unclaimed command of the previous process releases or replaces this lease. */
+bool resume_ends_lease(struct client *c, uint64_t token);
+
 /* Remove a command from the set of the previous process's commands that no caller has claimed yet,
  * if it is in that set. */
 void resume_unclaim(struct client *c, struct command *k);

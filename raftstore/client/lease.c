@@ -164,7 +164,7 @@ bool client_has_due_renewal(struct client *c)
         clock_boot_ns(c->config.clock) >= s->acked_boot_ns + s->granted_ttl_ms * NS_PER_MS / 3)
         return true;
     RB_FOREACH(l, lease_tree, &c->leases[true]) {
-        if (renewal_due_ms(l) == 0)
+        if (renewal_due_ms(l) == 0 && !resume_ends_lease(c, l->token))
             return true;
     }
     return false;
@@ -289,7 +289,11 @@ static void on_renewed(void *arg, const struct client_result *r)
     case LOCK_NOT_HELD:
     case LOCK_NOT_OWNER:
     case LOCK_INVALID:
-        lose(l, r->result->code);
+        /* Only the caller that claims such a command knows whether the holder has asked for it. */
+        if (resume_ends_lease(l->client, l->token))
+            schedule_renewal(l, retry_ms(l));
+        else
+            lose(l, r->result->code);
         break;
     default: /* Transient, for example a limit: retry. */
         schedule_renewal(l, retry_ms(l));

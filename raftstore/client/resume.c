@@ -380,6 +380,17 @@ void resume_unclaim(struct client *c, struct command *k)
     match_remove(c, k);
 }
 
+bool resume_ends_lease(struct client *c, uint64_t token)
+{
+    struct client_claimable k = {0};
+    while (c->resume.n_unclaimed > 0 && client_claimable_next(c, k.handle, &k)) {
+        if (k.command->token == token &&
+            (k.command->op == LOCK_OP_RELEASE || (k.command->flags & LOCK_F_LEAVE) != 0))
+            return true;
+    }
+    return false;
+}
+
 bool resume_renews(struct client *c, uint64_t token)
 {
     bool renews = false;

@@ -75,7 +75,7 @@ void client_join_session(struct client *c, uint64_t id);
 void client_check_session(struct client *c);
 
 /* Return true if a third of the TTL has passed without an acknowledged renewal, for a live session
- * or a lease that the client keeps. */
+ * or a lease that the client keeps and that no unclaimed command ends. */
 bool client_has_due_renewal(struct client *c);
 
 /* During CLIENT_SESSION_ENDED, return true if the session ended before its local deadline. */

@@ -483,6 +483,69 @@ static void lost_lease_is_not_renewed(void **state)
     lives_end(&h);
 }
 
+static unsigned n_refused;
+
+static bool
+refuse_renewals(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
+{
+    if (command == NULL || command->op != LOCK_OP_RENEW)
+        return false;
+    n_refused++;
+    fake_code(k, frame->id, LOCK_NOT_HELD);
+    return true;
+}
+
+/* Return the losses that a successor reports before it settles this command of its predecessor. */
+static int losses_before_settling(uint32_t op, uint32_t flags, uint64_t token_offset)
+{
+    struct harness h;
+    struct outcome o, pending = {0};
+    ProtobufCBinaryData path = pack_binary(bytes_str("a/b"));
+    Hf__Command command = HF__COMMAND__INIT;
+    int n_lost = 0;
+    lives_begin(&h);
+    h.nodes[0].level = LOCK_LEVEL_JOBS;
+    lives_start(&h, 5 * LEASE_MS);
+    harness_acquire(&h, LEASE_MS, 0, 5000, &o);
+    RUN_UNTIL(&h, o.n == 1);
+    lives_go_deaf(&h, true);
+    command.op = op;
+    command.flags = flags;
+    command.paths = &path;
+    command.n_paths = 1;
+    command.token = o.token + token_offset;
+    assert_int_equal(
+        client_command(h.client, &command, CLIENT_NO_TIMEOUT, harness_on_result, &pending, NULL),
+        0);
+    RUN_UNTIL(&h, lives_deaf.n >= 1);
+    lives_kill(&h);
+    lives_pass_ms(LEASE_MS / 2);
+    h.nodes[0].script = refuse_renewals;
+    n_refused = 0;
+    lives_start(&h, 5 * LEASE_MS);
+    struct client_lease *l = follow(&h, o.token, o.deadline_boot_ns, &n_lost);
+    RUN_UNTIL(&h, n_refused >= 1);
+    lives_catch_up(&h);
+    assert_false(client_has_due_renewal(h.client));
+    int n_before = n_lost;
+    client_settle(h.client);
+    lives_pass_ms(LEASE_MS / 10);
+    lives_catch_up(&h);
+    RUN_UNTIL(&h, n_lost == 1);
+    client_lease_free(l);
+    lives_end(&h);
+    return n_before;
+}
+
+static void refused_renewal_waits_only_for_a_command_that_ends_its_lease(void **state)
+{
+    (void)state;
+    assert_int_equal(losses_before_settling(LOCK_OP_RELEASE, 0, 0), 0);
+    assert_int_equal(losses_before_settling(LOCK_OP_WRITE, LOCK_F_LEAVE, 0), 0);
+    assert_int_equal(losses_before_settling(LOCK_OP_RELEASE, 0, 1), 1);
+    assert_int_equal(losses_before_settling(LOCK_OP_NOTE, 0, 0), 1);
+}
+
 /* A release would hand the lock on while its holder is still stopping. */
 static void a_lost_lease_is_not_released_in_its_grace_period(void **state)
 {
@@ -593,6 +656,7 @@ int main(void)
         cmocka_unit_test(command_claimed_during_backoff_is_still_retried),
         cmocka_unit_test(renewals_of_leases_are_not_claimed),
         cmocka_unit_test(lost_lease_is_not_renewed),
+        cmocka_unit_test(refused_renewal_waits_only_for_a_command_that_ends_its_lease),
         cmocka_unit_test(a_lost_lease_is_not_released_in_its_grace_period),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
