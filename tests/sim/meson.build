@@ -128,6 +128,8 @@ foreach name, args : {
   'sim-quick-former-name-of-lease': ['--seeds', '8102710395-8102710395', '--mounts', '--gates'],
   'sim-quick-rename-during-check': ['--seeds', '7953210373-7953210373', '--mounts'],
   'sim-quick-wait-resumed-elsewhere': ['--seeds', '8100714-8100714', '--mounts'],
+  'sim-quick-renewal-before-replay': ['--seeds', '8310194-8310194', '--jobs', '--gates'],
+  'sim-quick-read-during-release': ['--seeds', '8310182-8310182', '--mounts'],
   'sim-quick-pool-waiter': ['--seeds', '8602935-8602935', '--mounts'],
   'sim-quick-renamed-report': ['--seeds', '8604037-8604037', '--mounts'],
   'sim-quick-late-binding': ['--seeds', '8607416-8607416', '--mounts'],

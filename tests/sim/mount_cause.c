@@ -125,6 +125,17 @@ static bool is_foreign(const struct refusal *r, const struct fact *f)
     return is_remote(r, f) || f->pid != p->pid || f->id <= p->first_token || p->has_orphans;
 }
 
+/* The mount hides the lease of an exited process before its release reaches the cluster. */
+static bool has_exited_holder(const struct refusal *r, const struct fact *f)
+{
+    const struct mount *m = r->process->mount;
+    for (const struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
+        if (p->pid == f->pid)
+            return false;
+    }
+    return !is_remote(r, f);
+}
+
 static bool is_uncontrolled(const struct refusal *r, const struct fact *f)
 {
     return is_foreign(r, f) || (f->type == FACT_LOCK && !r->call->had_locks);
@@ -561,6 +572,7 @@ static bool explains_operation(const struct refusal *r, int error)
     case FUSE_READ:
         if (error == ENOENT) /* The lock was released or renamed before the first read. */
             return (r->object.ended & (FACT_LEASE | FACT_LOCK)) != 0 ||
+                   had(r, r->object, FACT_LEASE, has_exited_holder) ||
                    (r->object.file_id == 0 && __builtin_popcountll(r->object.names) > 1);
         return error == ESTALE && (may_have_lost_hold(r) || is_removed(r));
     case FUSE_WRITE:
