@@ -242,6 +242,16 @@ static void request_free(struct lock_request *r)
         free(r);
 }
 
+bool flock_only_waits(const struct lock_owner *l)
+{
+    const struct lock_request *r;
+    TAILQ_FOREACH(r, &l->requests, link) {
+        if (r->lease != NULL)
+            return false;
+    }
+    return l->ranges.n == 0 && l->covers == NULL;
+}
+
 bool flock_has_sent_command(const struct lock_owner *l)
 {
     const struct lock_request *r;

@@ -203,11 +203,11 @@ void lock_lost_restored(struct fs *fs)
         client_check_session(fs->client); /* Leads to lock_lost_session(). */
 }
 
-void lock_lost(struct fs *fs, struct lock_owner *l, struct loss_cause cause)
+static void give_up(struct fs *fs, struct lock_owner *l, struct loss_cause cause, bool has_job)
 {
     struct process_id process = process_of(l);
     bool is_stopping = lock_owner_awaits_job(l);
-    if (job_signal_applies(fs, NULL)) {
+    if (has_job && job_signal_applies(fs, NULL)) {
         struct stop_plan plan = job_signal_plan(fs, NULL, cause.reason, false);
         if (!l->lost ||
             plan.signal == SIGKILL) /* Otherwise the job got its signal with the session. */
@@ -223,6 +223,11 @@ void lock_lost(struct fs *fs, struct lock_owner *l, struct loss_cause cause)
     }
     lose(l);
     flock_release_owner(l); /* Releases any remaining ranges; may free `l`. */
+}
+
+void lock_lost(struct fs *fs, struct lock_owner *l, struct loss_cause cause)
+{
+    give_up(fs, l, cause, true);
 }
 
 static struct lock_owner *find_due_reinstatement(const struct lock_file *f, uint64_t until_boot_ns)
@@ -264,7 +269,7 @@ void lock_lost_by_rename(struct fs *fs, const struct target *name)
             continue;
         /* A frozen process has not been notified, so it must not continue without its lock. */
         if (!l->lost || fs->options->lost_freeze) {
-            lock_lost(fs, l, loss_cause(LOSS_UNCONFIRMED));
+            give_up(fs, l, loss_cause(LOSS_UNCONFIRMED), !flock_only_waits(l));
             continue;
         }
         /* A resumed session must not make the lock valid again. */

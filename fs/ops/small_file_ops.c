@@ -82,9 +82,8 @@ static void on_written(struct file_change *c, int error)
         handle_discard_line(c->handle);
         if (c->code == LOCK_CONFLICT)
             fuse_request_reply_errno(&c->request, EPERM);
-        else if (c->code == LOCK_NOT_FOUND || c->code == LOCK_NO_PARENT)
-            fuse_request_reply_errno(&c->request,
-                                     ESTALE); /* The file was removed after the open. */
+        else if (c->code == LOCK_NOT_FOUND || c->code == LOCK_NO_PARENT) /* The file was removed. */
+            fuse_request_reply_errno(&c->request, ESTALE);
     }
 }
 

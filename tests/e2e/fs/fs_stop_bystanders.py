@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 
 from cluster import wait_for
-from races import SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, check_all, paused, racing
+from races import SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, check_all, paused, racing
 from stopping_jobs import Job, break_lock, is_working, seemingly_runnable, started
 
 # seconds: 30
@@ -59,6 +59,20 @@ def test_waiters_and_readers_are_not_signaled():
               "partition": lambda race, _: partitioned(race),
               "starved daemon": lambda race, _: starved(race.mounts[0])}
     check_all(check, zip(faults))
+
+
+def test_rename_that_times_out_signals_the_holder_but_not_a_waiter():
+    wait = "await_signal('idle', signal.SIGUSR1)\ntry: flock('job')\nexcept OSError: stay('refused')"
+    with racing("lost=TERM,grace=10m,timeout=3s", "") as race, Job(race, "flock('job'); stay('holder')") as job, \
+            Job(race, wait, job) as waiter:
+        job.pid("holder")
+        refusal = race.queue(lambda: (waiter.proceed(), waiter.pid("refused")))
+        rename = race.gate.start_held(os.rename, job.host.path("job"), job.host.path("new"))
+        assert attempt(rename.returned) == "ETIMEDOUT"
+        race.gate.release()
+        job.wait_signaled("holder")
+        assert not waiter.is_signaled("idle")
+        refusal.returned()
 
 
 def test_kill_reads_nothing_about_unrelated_processes():
