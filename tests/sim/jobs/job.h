@@ -46,6 +46,7 @@ struct sim_job {
     bool is_child_astray; /* The child has left the holder's tree, and has no locked descriptor. */
     /* World times, or 0. */
     uint64_t acquired_ns; /* The holder last got a lock. */
+    uint64_t watched_ns;  /* The job last found its mount's daemon running. */
     uint64_t signaled_ns; /* The first signal to a process other than the helper. */
     uint64_t exited_ns;   /* The latest exit. */
     bool was_signaled;    /* Any of its processes has received a signal. */

@@ -296,10 +296,11 @@ static void use_lease(struct task *t)
         write_command(t, "renew", on_renewed);
 }
 
-/* The holder leaves its leases behind, and must not pass for a helper of its manager. */
+/* The holder leaves its leases behind, and must not pass for a helper of its manager.  A daemon knows
+ * that an exit is late only if it has run between the end of HELPER_NS and that exit. */
 static void finish(struct sim_job *j)
 {
-    bool is_young = world_now_ns(sim_job_world(j)) < j->acquired_ns + HELPER_NS + MARGIN_NS;
+    bool is_young = j->watched_ns < j->acquired_ns + HELPER_NS + MARGIN_NS;
     task_exit(j->child, PROCESS_ENDED_WELL);
     if (task_is_running(j->holder))
         quit(j->holder, is_young ? PROCESS_FAILED : PROCESS_ENDED_WELL);
@@ -309,6 +310,8 @@ void program_think(struct sim_job *j)
 {
     struct world *w = sim_job_world(j);
     struct task *t = j->holder;
+    if (!j->mount->kernel.is_down && mount_now_ns(j->mount) > j->mount->awake_ns + MARGIN_NS)
+        j->watched_ns = world_now_ns(w);
     if (j->is_child_astray)
         task_exit(j->child, PROCESS_ENDED_WELL);
     if (!j->is_working || j->signaled_ns != 0 || t->call != NULL)
