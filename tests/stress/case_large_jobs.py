@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """On a partitioned host, thousands of processes that ignore SIGTERM are killed before their lock is granted again."""
-# seconds: 120
+# seconds: 150
 # sanitized: no
 import fcntl
 import os
@@ -36,9 +36,9 @@ def under_flock(work):
     return "flock('job')" + work
 
 
-def under_run(work):
-    run = [mountlib.program("holdfast"), "run", f"--ttl={SHORT_TTL_MS}ms", f"--grace={GRACE_S}s"]
-    return f"os.execv({run[0]!r}, [*{run}, path('job'), '--', *sys.orig_argv[:-1], {work!r}])"
+def under_run(work, grace_s=GRACE_S, prefix=()):
+    run = [*prefix, mountlib.program("holdfast"), "run", f"--ttl={SHORT_TTL_MS}ms", f"--grace={grace_s}s"]
+    return f"os.execvp({run[0]!r}, [*{run}, path('job'), '--', *sys.orig_argv[:-1], {work!r}])"
 
 
 def partition(job):
@@ -49,14 +49,14 @@ def suspend_run(job):
     job.root.send_signal(signal.SIGSTOP)
 
 
-def job_ends_before_the_next_grant(job, fault):
+def job_ends_before_the_next_grant(job, fault, n_workers=N_PROCESSES):
     def take():
         fcntl.flock(job.other.open("job", os.O_RDWR | os.O_CREAT), fcntl.LOCK_EX)
         return sum(map(is_working, [*reversed(workers), holder]))  # The youngest process is killed last.
 
     holder = job.pid("holder")
     workers = Path(f"/proc/{holder}/task/{holder}/children").read_text().split()
-    equal(len(workers), N_PROCESSES, "the number of workers")
+    equal(len(workers), n_workers, "the number of workers")
     taker = job.race.queue(take)
     fault(job)
     equal(taker.returned(), 0, "the number of processes that run at the next grant")
@@ -71,9 +71,22 @@ def exited_workers_do_not_shorten_the_grace_period(job, fault):
     check(seconds > GRACE_S * 3 / 4, f"the holder was killed {seconds:.1f} s after its signal")
 
 
+def job_that_grows_after_a_foreign_process_ends_before_the_next_grant():
+    """Without CAP_KILL, `run` cannot signal the first child, so its guard takes over the renewals."""
+    work = ("pid = start('os.setuid(65534); signal.sigwait([signal.SIGUSR1])'); await_signal('idle')\n"
+            "os.seteuid(65534); os.kill(pid, signal.SIGUSR1); os.seteuid(0); os.wait()"
+            + IGNORES_SIGTERM.replace(str(N_PROCESSES), str(2 * N_PROCESSES)))
+    code = under_run(work, 3 * GRACE_S, ("setpriv", "--bounding-set=-kill", "--inh-caps=-kill"))
+    with racing(OPTIONS, "", HostGate) as race, Job(race, code) as job:
+        job.pid("idle")
+        partition(job)
+        job_ends_before_the_next_grant(job, partition, 2 * N_PROCESSES)
+
+
 def main(t):
     t.need_fuse()
     mountlib.BUILD = t.build
+    job_that_grows_after_a_foreign_process_ends_before_the_next_grant()
     for lock, fault in (under_flock, partition), (under_run, partition), (under_run, suspend_run):
         for test, work in ((job_ends_before_the_next_grant, IGNORES_SIGTERM),
                            (exited_workers_do_not_shorten_the_grace_period, OBEYS_SIGTERM)):

@@ -155,7 +155,8 @@ static void end_job(struct guard *g)
 /* While a renewal is overdue, find out whether the job can be killed, and how long that takes. */
 static void scan_late_job(struct guard *g)
 {
-    if (g->state->is_keeping) /* A scan must not delay the renewals. */
+    /* A scan can delay the guard's renewals, so it then runs only to time an outstanding SIGKILL. */
+    if (g->state->is_keeping && (!g->state->is_lost || g->now_ns >= g->state->kill_boot_ns))
         return;
     if (!g->is_orphaned && !is_due(g, g->state->late_boot_ns)) {
         g->n_processes = 0;
@@ -164,7 +165,8 @@ static void scan_late_job(struct guard *g)
     if (g->late_scan_ns <= g->now_ns) {
         bool has_foreign;
         g->n_processes = descendants_count(&g->descendants, &has_foreign);
-        g->state->is_keeping = has_foreign && g->config->keep_locks != NULL;
+        if (has_foreign && g->config->keep_locks != NULL)
+            g->state->is_keeping = true;
         g->late_scan_ns = g->now_ns + SCAN_NS;
     }
     (void)is_due(g, g->late_scan_ns);
