@@ -321,6 +321,7 @@ struct command {
     bool internal;
     /* Left pending by the previous process (resume.h); no caller has claimed its result yet. */
     bool unclaimed;
+    struct ending_lease *ends; /* The lease that an unclaimed command ends; otherwise NULL. */
     /* Left pending by the previous process.  A caller that submits an identical command receives
      * this command's result instead. */
     bool matches;
@@ -745,13 +746,21 @@ struct match_list {
     UT_hash_handle hh;
 };
 
+/* A lease that unclaimed commands release or replace. */
+struct ending_lease {
+    uint64_t token;
+    unsigned n_commands;
+    UT_hash_handle hh;
+};
+
 struct client_resume {
     uint64_t first_id; /* First handle of the commands that the previous process left pending. */
     /* One past the last handle of the commands that the previous process left pending. */
     uint64_t end_id;
     unsigned n_unclaimed;
-    struct match_list *matches; /* Hash table by match_key. */
-    Hf__Command *shown;         /* Last result of client_claimable_next(); owned. */
+    struct match_list *matches;  /* Hash table by match_key. */
+    struct ending_lease *ending; /* Hash table by token. */
+    Hf__Command *shown;          /* Last result of client_claimable_next(); owned. */
 };
 
 /* Restore the client from records that passed client_check_records(). */
@@ -772,7 +781,7 @@ void resume_on_answer(struct client *c, struct command *k, uint64_t granted_toke
 bool resume_renews(struct client *c, uint64_t token);
 
 /* Return true if an unclaimed command of the previous process releases or replaces this lease. */
-bool resume_ends_lease(struct client *c, uint64_t token);
+bool resume_ends_lease(const struct client *c, uint64_t token);
 
 /* Remove a command from the set of the previous process's commands that no caller has claimed yet,
  * if it is in that set. */

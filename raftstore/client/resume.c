@@ -171,6 +171,40 @@ static void match_remove(struct client *c, struct command *k)
     free(l);
 }
 
+/* ---- Leases that unclaimed commands end ---- */
+
+static struct ending_lease *ending_find(const struct client *c, uint64_t token)
+{
+    struct ending_lease *e;
+    HASH_FIND(hh, c->resume.ending, &token, sizeof token, e);
+    return e;
+}
+
+static void ending_add(struct client *c, struct command *k, uint64_t token)
+{
+    k->ends = ending_find(c, token);
+    if (k->ends == NULL) {
+        k->ends = xcalloc(1, sizeof *k->ends);
+        k->ends->token = token;
+        HASH_ADD(hh, c->resume.ending, token, sizeof token, k->ends);
+    }
+    k->ends->n_commands++;
+}
+
+static void ending_remove(struct client *c, struct command *k)
+{
+    if (k->ends != NULL && --k->ends->n_commands == 0) {
+        HASH_DELETE(hh, c->resume.ending, k->ends);
+        free(k->ends);
+    }
+    k->ends = NULL;
+}
+
+bool resume_ends_lease(const struct client *c, uint64_t token)
+{
+    return ending_find(c, token) != NULL;
+}
+
 /* ---- Taking over ----------------------------------------------------------------------- */
 
 struct found_command {
@@ -295,6 +329,8 @@ static void take_command(struct client *c, const struct found_command *found)
     k->call_id = m->call_id;
     k->unclaimed = !m->orphan && !m->internal;
     c->resume.n_unclaimed += k->unclaimed;
+    if (k->unclaimed && (command->op == LOCK_OP_RELEASE || (command->flags & LOCK_F_LEAVE) != 0))
+        ending_add(c, k, command->token);
     if (change_awaits_replay(k) && (gone || k->op == LOCK_OP_CANCEL)) {
         change_revoke(c, k, -ETIMEDOUT);
         k->revoked_status = -ETIMEDOUT; /* The record of a revoked change has no status. */
@@ -377,18 +413,8 @@ void resume_unclaim(struct client *c, struct command *k)
         return;
     k->unclaimed = false;
     c->resume.n_unclaimed--;
+    ending_remove(c, k);
     match_remove(c, k);
-}
-
-bool resume_ends_lease(struct client *c, uint64_t token)
-{
-    struct client_claimable k = {0};
-    while (c->resume.n_unclaimed > 0 && client_claimable_next(c, k.handle, &k)) {
-        if (k.command->token == token &&
-            (k.command->op == LOCK_OP_RELEASE || (k.command->flags & LOCK_F_LEAVE) != 0))
-            return true;
-    }
-    return false;
 }
 
 bool resume_renews(struct client *c, uint64_t token)
