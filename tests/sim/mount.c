@@ -176,6 +176,7 @@ void mount_free(struct mount *m)
     if (m->jobs != NULL)
         sim_jobs_free(m);
     buf_deinit(&m->lost_leases);
+    buf_deinit(&m->exited_keepers);
     free(m->daemon);
     free(m);
 }

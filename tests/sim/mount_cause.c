@@ -125,15 +125,15 @@ static bool is_foreign(const struct refusal *r, const struct fact *f)
     return is_remote(r, f) || f->pid != p->pid || f->id <= p->first_token || p->has_orphans;
 }
 
-/* The mount hides the lease of an exited process before its release reaches the cluster. */
+/* If the mount renews a lease, the holder's exit hides it before the release reaches the cluster. */
 static bool has_exited_holder(const struct refusal *r, const struct fact *f)
 {
-    const struct mount *m = r->process->mount;
-    for (const struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
-        if (p->pid == f->pid)
-            return false;
+    const struct buf *pids = &r->process->mount->exited_keepers;
+    for (size_t at = 0; at < pids->size; at += sizeof f->pid) {
+        if (memcmp(pids->data + at, &f->pid, sizeof f->pid) == 0)
+            return !is_remote(r, f);
     }
-    return !is_remote(r, f);
+    return false;
 }
 
 static bool is_uncontrolled(const struct refusal *r, const struct fact *f)

@@ -374,6 +374,7 @@ static void become_idle(struct process *p)
                           .timed_out_until_ns = p->timed_out_until_ns,
                           .last_wait_ms = p->last_wait_ms,
                           .killed = p->killed || p->must_exit,
+                          .was_kept = p->was_kept || p->must_exit,
                           .has_orphaned_lease = p->has_orphaned_lease,
                           .has_orphans = p->has_orphans || p->has_used_thread};
 }
@@ -405,7 +406,9 @@ static void process_exit(struct process *p)
         return; /* on_done() calls this function again. */
     world_trace(m->site.world, "process %u.%u ends", m->site.number, p->slot);
     site_readable(&m->site, kernel_pidfd(p->pid));
-    p->killed = p->has_orphans = p->has_orphaned_lease = false;
+    if (p->was_kept)
+        buf_add(&m->exited_keepers, &p->pid, sizeof p->pid);
+    p->killed = p->was_kept = p->has_orphans = p->has_orphaned_lease = false;
     p->pid = ++m->last_pid;
 }
 

@@ -169,6 +169,7 @@ struct process {
     enum state state;
     bool killed;             /* It exits as soon as its calls return. */
     bool must_exit;          /* The mount renews a lease for as long as the process lives. */
+    bool was_kept;           /* `must_exit` was set for an earlier path. */
     bool has_orphans;        /* A lock call has failed, and the cluster may still grant it. */
     uint64_t orphaned_ns;    /* The mount's clock when the latest such call returned. */
     bool has_orphaned_lease; /* The same for a call that acquires a lease. */
@@ -263,6 +264,7 @@ struct mount {
     uint64_t served_ns; /* World time at which the latest call began that the cluster served. */
     struct incidents incidents;
     struct buf lost_leases;     /* The tokens of leases that the mount has left to expire. */
+    struct buf exited_keepers;  /* The PIDs of exited processes whose leases the mount renewed. */
     struct change_list changes; /* Changes that may still take effect or have not returned. */
     uint64_t n_files, n_texts;
     uint32_t last_pid;
