@@ -12,6 +12,9 @@
 /* That time suffices for KILL_FEW processes.  Each further one gets about three times its usual cost. */
 #define KILL_FEW     250u
 #define KILL_EACH_NS (NS_PER_MS / 2)
+/* The rest of the time suffices for a job that starts processes several times faster than they die. */
+#define RECOUNT_DIVISOR 8u
+#define RECOUNT_MIN_NS  (20 * NS_PER_MS)
 
 static __int128 promise(uint64_t sent_boot_ns, uint64_t stamp_ns)
 {
@@ -71,4 +74,10 @@ uint64_t deadline_kill_start(uint64_t grace_end_boot_ns, uint64_t n_processes)
 {
     uint64_t lead_ns = n_processes > KILL_FEW ? (n_processes - KILL_FEW) * KILL_EACH_NS : 0;
     return grace_end_boot_ns > lead_ns ? grace_end_boot_ns - lead_ns : MIN(grace_end_boot_ns, 1);
+}
+
+uint64_t deadline_recount_ns(uint64_t kill_boot_ns, uint64_t now_boot_ns)
+{
+    uint64_t left_ns = kill_boot_ns > now_boot_ns ? kill_boot_ns - now_boot_ns : 0;
+    return MAX(left_ns / RECOUNT_DIVISOR, RECOUNT_MIN_NS);
 }

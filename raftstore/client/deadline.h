@@ -47,4 +47,8 @@ uint64_t deadline_grace_end(uint64_t deadline_boot_ns, uint64_t now_boot_ns, uin
  * The result is 0 only if `grace_end_boot_ns` is. */
 uint64_t deadline_kill_start(uint64_t grace_end_boot_ns, uint64_t n_processes);
 
+/* Return how long a count of a job's processes may be used.  The job can grow, so this time shrinks
+ * as `kill_boot_ns`, the result of deadline_kill_start() for that count, approaches. */
+uint64_t deadline_recount_ns(uint64_t kill_boot_ns, uint64_t now_boot_ns);
+
 #endif

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """On a partitioned host, thousands of processes that ignore SIGTERM are killed before their lock is granted again."""
-# seconds: 150
+# seconds: 200
 # sanitized: no
 import fcntl
 import os
@@ -12,7 +12,7 @@ import mountlib
 from cluster import check, equal, run_case
 from races import SHORT_SESSION, SHORT_TTL_MS, RequestGate, racing
 from scheduling import give_service_weight
-from stopping_jobs import Job, is_working
+from stopping_jobs import Job, is_working, status_of
 
 N_PROCESSES, GRACE_S = 6000, 8
 OPTIONS = f"lost=TERM,grace={GRACE_S}s,{SHORT_SESSION}"
@@ -23,6 +23,22 @@ for _ in range({N_PROCESSES}):
     os.posix_spawnp('sleep', ['sleep', '600'], os.environ, %s)
 stay('holder')"""
 IGNORES_SIGTERM, OBEYS_SIGTERM = WORK % "", WORK % "setsigmask=[]"
+# After its signal and a pause, the holder starts 4,000 processes a second.  They share its memory, as fork() is slower.
+GROWS_LATE = f"""
+import ctypes, mmap
+libc, stacks = ctypes.CDLL(None), mmap.mmap(-1, {N_PROCESSES} * 4096)
+base = ctypes.addressof(ctypes.c_char.from_buffer(stacks))
+with open('/proc/self/comm', 'w') as name:
+    name.write('grower')
+await_signal('holder')
+begin = time.monotonic() + {GRACE_S - 1.2}
+for i in range({N_PROCESSES}):
+    if (early := begin + i / 4000 - time.monotonic()) > 0:
+        time.sleep(early)
+    if i == 100:
+        report('growing')
+    libc.clone(libc.pause, ctypes.c_void_p(base + (i + 1) * 4096), 0x100 | signal.SIGCHLD, None)  # CLONE_VM
+time.sleep(600)"""
 
 
 class HostGate(RequestGate):
@@ -83,13 +99,26 @@ def job_that_grows_after_a_foreign_process_ends_before_the_next_grant():
         job_ends_before_the_next_grant(job, partition, 2 * N_PROCESSES)
 
 
+def job_that_grows_in_its_last_second_ends_before_the_next_grant(job, fault):
+    def take():
+        fcntl.flock(job.other.open("job", os.O_RDWR | os.O_CREAT), fcntl.LOCK_EX)
+        pids = filter(str.isdigit, reversed(os.listdir("/proc")))
+        return sum(status_of(pid).get("Name") == "\tgrower" and is_working(pid) for pid in pids)
+
+    taker = job.race.queue(take)
+    fault(job)
+    equal(taker.returned(), 0, "the number of processes that run at the next grant")
+    check("growing" in job.pids(), "the job was killed before it grew")
+
+
 def main(t):
     t.need_fuse()
     mountlib.BUILD = t.build
     job_that_grows_after_a_foreign_process_ends_before_the_next_grant()
     for lock, fault in (under_flock, partition), (under_run, partition), (under_run, suspend_run):
         for test, work in ((job_ends_before_the_next_grant, IGNORES_SIGTERM),
-                           (exited_workers_do_not_shorten_the_grace_period, OBEYS_SIGTERM)):
+                           (exited_workers_do_not_shorten_the_grace_period, OBEYS_SIGTERM),
+                           (job_that_grows_in_its_last_second_ends_before_the_next_grant, GROWS_LATE)):
             print(test.__name__, lock.__name__, fault.__name__, flush=True)
             with racing(OPTIONS, "", HostGate) as race, Job(race, lock(work)) as job:
                 give_service_weight(race.mounts[0].daemon(), race.mounts[0].process.pid)

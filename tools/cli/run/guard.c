@@ -9,6 +9,7 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
@@ -152,6 +153,16 @@ static void end_job(struct guard *g)
     }
 }
 
+/* Return when the next scan may start.  It is assumed to take as long as the one that has just ended,
+ * and must not delay the SIGKILL. */
+static uint64_t next_scan_ns(const struct guard *g)
+{
+    uint64_t now_ns = clock_boot_ns(clock_system()), scan_ns = now_ns - g->now_ns;
+    uint64_t kill_ns = deadline_kill_start(g->state->kill_boot_ns, g->n_processes);
+    uint64_t at_ns = now_ns + MIN(deadline_recount_ns(kill_ns, now_ns + scan_ns), SCAN_NS);
+    return at_ns + scan_ns < kill_ns ? at_ns : now_ns + SCAN_NS;
+}
+
 /* While a renewal is overdue, find out whether the job can be killed, and how long that takes. */
 static void scan_late_job(struct guard *g)
 {
@@ -167,7 +178,7 @@ static void scan_late_job(struct guard *g)
         g->n_processes = descendants_count(&g->descendants, &has_foreign);
         if (has_foreign && g->config->keep_locks != NULL)
             g->state->is_keeping = true;
-        g->late_scan_ns = g->now_ns + SCAN_NS;
+        g->late_scan_ns = next_scan_ns(g);
     }
     (void)is_due(g, g->late_scan_ns);
 }

@@ -103,6 +103,16 @@ static void killing_starts_earlier_only_for_many_processes(void **state)
     assert_int_equal(deadline_kill_start(0, 2250), 0);
 }
 
+static void count_is_repeated_sooner_as_the_kill_approaches(void **state)
+{
+    uint64_t kill = 100 * NS_PER_S;
+    (void)state;
+    assert_int_equal(deadline_recount_ns(kill, kill - 8 * NS_PER_S), NS_PER_S);
+    assert_int_equal(deadline_recount_ns(kill, kill - 400 * NS_PER_MS), 50 * NS_PER_MS);
+    assert_int_equal(deadline_recount_ns(kill, kill - NS_PER_MS), 20 * NS_PER_MS);
+    assert_int_equal(deadline_recount_ns(kill, kill + NS_PER_S), 20 * NS_PER_MS);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -114,6 +124,7 @@ int main(void)
         cmocka_unit_test(grace_period_starts_at_the_deadline_at_the_latest),
         cmocka_unit_test(grace_period_leaves_time_to_kill_before_the_expiry),
         cmocka_unit_test(killing_starts_earlier_only_for_many_processes),
+        cmocka_unit_test(count_is_repeated_sooner_as_the_kill_approaches),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
