@@ -16,12 +16,9 @@
 #define MEMBER_READS  12               /* The cost of visiting a process that has one thread. */
 #define ANCESTORS_MAX 64u
 
-/* Add the new children of a running member, as process_list_children() lists them.
- * Return: the cost, in reads of /proc. */
-static long follow(struct stopping *s, const struct member *m, uint32_t tid, size_t n_threads)
+/* Add those of a member's children that are new, and free the list. */
+static void add_children(struct stopping *s, const struct member *m, struct id_list children)
 {
-    struct id_list children = {0};
-    (void)process_list_children(tid, n_threads, &children);
     for (size_t i = 0; i < children.n; i++) {
         const struct member *known = member_find(s, children.ids[i]);
         struct stop_order order = m->order;
@@ -37,6 +34,15 @@ static long follow(struct stopping *s, const struct member *m, uint32_t tid, siz
             member_order(s, order);
     }
     free(children.ids);
+}
+
+/* Add the new children of a running member, as process_list_children() lists them.
+ * Return: the cost, in reads of /proc. */
+static long follow(struct stopping *s, const struct member *m, uint32_t tid, size_t n_threads)
+{
+    struct id_list children = {0};
+    (void)process_list_children(tid, n_threads, &children);
+    add_children(s, m, children);
     return MEMBER_READS + (long)children.n;
 }
 
@@ -63,18 +69,23 @@ static long send_signal(struct stopping *s, struct member *m, uint64_t now_boot_
         return 0;
     }
     receipt->until_boot_ns = clock_boot_ns(clock_system()) + CLAIM_NS;
-    long cost =
-        follow(s, m, o.process.pid, JOB_FEW_THREADS); /* The signal may orphan the children. */
+    /* The signal may orphan the children, including those that start while the others are added. */
+    struct id_list late = {0};
+    long cost = follow(s, m, o.process.pid, JOB_FEW_THREADS);
+    if (cost > MEMBER_READS)
+        (void)process_list_children(o.process.pid, JOB_FEW_THREADS, &late);
     int r = process_signal(o.process, o.uid, number);
+    if (halts && r == 0) /* The process may have forked just before the signal. */
+        (void)process_list_children(o.process.pid, JOB_FEW_THREADS, &late);
     bool is_denied = r == -EPERM || r == -EACCES;
-    receipt->until_boot_ns = r == 0 || r == -ESRCH || r == -EINVAL || is_denied ? STOP_NEVER : 0;
-    if (receipt->until_boot_ns == 0) {
+    bool is_done = r == 0 || r == -ESRCH || r == -EINVAL || is_denied;
+    receipt->until_boot_ns = is_done ? STOP_NEVER : 0;
+    add_children(s, m, late);
+    if (!is_done) {
         LOG_WARN_LIMITED("cannot signal the holder of a lost lock; retrying",
                          "pid=%u signal=%d error=\"%s\"", o.process.pid, number, strerror(-r));
         return 0;
     }
-    if (halts && r == 0) /* The process may have forked just before the signal. */
-        (void)follow(s, m, o.process.pid, JOB_FEW_THREADS);
     if (is_denied)
         LOG_WARN("not signaling a process about a lost lock: it belongs to another user, or /proc "
                  "hides it",
@@ -100,9 +111,12 @@ static uint64_t due_boot_ns(const struct stopping *s, const struct member *m)
     return deadline_kill_start(plan->kill_boot_ns, stop_plan_is_final(plan) ? s->n_to_kill : 0);
 }
 
-/* Notice exits, and record new children while their parent is alive. */
-static void poll_members(struct stopping *s, uint64_t now_boot_ns)
+/* Notice exits, and record new children while their parent is alive.  The time to kill depends on
+ * their number, so the polls speed up before the next signal, which is due at `next_boot_ns`. */
+static void poll_members(struct stopping *s, uint64_t now_boot_ns, uint64_t next_boot_ns)
 {
+    uint64_t n_turns = 1 + s->n_to_kill * MEMBER_READS / TURN_READS;
+    uint64_t pause_ns = MIN(POLL_NS, deadline_recount_ns(next_boot_ns, now_boot_ns) / n_turns);
     struct member *m = member_find(s, s->next_polled);
     long cost = 0;
     for (m = m != NULL ? m : s->members; m != NULL && cost < TURN_READS; m = m->hh.next) {
@@ -111,7 +125,7 @@ static void poll_members(struct stopping *s, uint64_t now_boot_ns)
             cost += follow(s, m, pid, SIZE_MAX) + (long)process_count_threads(pid);
     }
     s->next_polled = m != NULL ? m->order.process.pid : 0;
-    s->poll_boot_ns = now_boot_ns + POLL_NS * (uint64_t)MAX(cost / TURN_READS, 1);
+    s->poll_boot_ns = now_boot_ns + pause_ns * (uint64_t)MAX(cost / TURN_READS, 1);
 }
 
 uint64_t stopping_step(struct stopping *s)
@@ -138,7 +152,7 @@ uint64_t stopping_step(struct stopping *s)
     if (!TAILQ_EMPTY(&s->searches))
         return 0;
     if (s->poll_boot_ns <= now_boot_ns)
-        poll_members(s, now_boot_ns);
+        poll_members(s, now_boot_ns, next_boot_ns);
     if (next_boot_ns <= now_boot_ns)
         next_boot_ns = now_boot_ns + RETRY_NS;
     return s->members != NULL ? MIN(next_boot_ns, s->poll_boot_ns) : STOP_NEVER;
@@ -157,8 +171,9 @@ uint64_t stopping_deadline_boot_ns(const struct stopping *s)
 void stopping_finish(struct stopping *s)
 {
     while (stopping_deadline_boot_ns(s) != STOP_NEVER) {
-        if (stopping_step(s) != 0 && stopping_deadline_boot_ns(s) != STOP_NEVER)
-            (void)poll(NULL, 0, RETRY_NS / NS_PER_MS);
+        uint64_t next_boot_ns = stopping_step(s), now_boot_ns = clock_boot_ns(clock_system());
+        if (next_boot_ns > now_boot_ns && stopping_deadline_boot_ns(s) != STOP_NEVER)
+            (void)poll(NULL, 0, (int)(MIN(next_boot_ns - now_boot_ns, RETRY_NS) / NS_PER_MS + 1));
     }
 }
 

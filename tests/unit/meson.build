@@ -53,6 +53,11 @@ unit_tests = {
     'deps': [fs_dep, client_dep],
     'objects': mount_holdfast.extract_objects('job/journal.c', 'job/plan.c'),
   },
+  'fs/fs_stop_signals': {
+    'deps': [fs_dep, saved_pb_dep, client_dep],
+    'objects': mount_holdfast.extract_objects('job/journal.c', 'job/members.c', 'job/plan.c', 'job/signals.c'),
+    'link_args': ['-Wl,--wrap=clock_system', '-Wl,--wrap=process_list_children', '-Wl,--wrap=process_count_threads'],
+  },
   'fs/fs_wait_spec': {'deps': [fs_dep]},
   'fs/fs_write_lines': {'deps': [fs_dep]},
   'fs/mkstemp_guard': {'deps': [fs_dep]},
