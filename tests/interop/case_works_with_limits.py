@@ -20,10 +20,9 @@ FAIL = {
 TWICE = {
     "Proc::PID::File": [f"perl -e '{PID_FILE}'",
                         "start-stop-daemon --start --make-pidfile --pidfile /locks/pid --startas /usr/local/bin/work"],
-    # Like sudo in a terminal, setsid runs its command in a new session.
-    "sudo mkdir": ["until setsid --wait mkdir /locks/x.lock; do sleep 0.1; done; work"],
-    "directory": ["flock -n /locks/directory work"],
 }
+# The same for the two caveats that the page names.  Like sudo in a terminal, setsid runs its command in a new session.
+CAVEATS = ["until setsid --wait mkdir /locks/x.lock; do sleep 0.1; done; work", "flock -n /locks/directory work"]
 
 
 def main(t):
@@ -37,7 +36,7 @@ def main(t):
                 text = one.run(script + " && echo it works", status=None)
                 check("it works" not in text and any(e in text for e in expected), f"{script}\nprints:\n{text}")
         one.run("mkdir /locks/directory; chmod 755 /locks/directory")
-        for script in sum(TWICE.values(), []):
+        for script in sum(TWICE.values(), CAVEATS):
             for host in (one, two):
                 host.begin(script)
                 host.wait_works(f"{script} on {host.name}")
