@@ -3,7 +3,7 @@
  * The forwarded connection is one more peer (route.forwarded), with the address of the forwarding
  * node and the id of the leader.  To the rest of the client, a change of path looks like a reconnect,
  * so commands keep their order and run at most once.  node/peers_forward.c is the other side. */
-#include "raftstore/client/internal.h"
+#include "raftstore/client/route_internal.h"
 
 #define FORWARD_MS 500  /* How long a live leader must be silent before the client is forwarded. */
 #define RETRY_MS   2000 /* Minimum interval between attempts at one node. */
@@ -13,9 +13,14 @@ static uint64_t silent_ms(const struct client_peer *via, uint64_t now)
 {
     const struct route *r = &via->client->route;
     uint64_t since = r->primary != NULL ? r->primary->pinged_mono_ns : r->seek_mono_ns;
-    /* Unread input may contain the response. */
-    if (since == 0 ||
-        (r->primary != NULL && client_conn_delivery(r->primary->conn) == CLIENT_CONN_READABLE))
+    uint64_t unconfirmed = route_unconfirmed_mono_ns(via->client, now);
+    /* The pongs of a replaced leader do not show that its successor is reachable.  Otherwise,
+     * unread input may contain the response. */
+    if (unconfirmed != 0 && r->primary->node_id != via->leader_id &&
+        (since == 0 || unconfirmed < since))
+        since = unconfirmed;
+    else if (since == 0 ||
+             (r->primary != NULL && client_conn_delivery(r->primary->conn) == CLIENT_CONN_READABLE))
         return 0;
     return (now - (since > via->leader_mono_ns ? since : via->leader_mono_ns)) / NS_PER_MS;
 }

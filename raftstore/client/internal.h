@@ -90,10 +90,11 @@ struct route {
     struct client_peer forwarded; /* The leader, reached through another node (forward.c). */
     /* The connected leader, which receives commands; NULL while searching. */
     struct client_peer *primary;
-    struct boot_timer tick; /* Periodic check of all connections. */
-    uint64_t seek_mono_ns;  /* Start of the search for a leader; 0 = not searching. */
-    bool idle;              /* `tick` uses the long idle interval. */
-    uint32_t level;         /* Highest feature level (wire/level.h) that any node has reported. */
+    uint64_t primary_mono_ns; /* When the client chose it. */
+    struct boot_timer tick;   /* Periodic check of all connections. */
+    uint64_t seek_mono_ns;    /* Start of the search for a leader; 0 = not searching. */
+    bool idle;                /* `tick` uses the long idle interval. */
+    uint32_t level;           /* Highest feature level (wire/level.h) that any node has reported. */
     /* Highest era that a node has reported in its hello; 0 = none.  The era is a generation number
      * that grows when a new cluster takes over from an old one. */
     uint64_t era;

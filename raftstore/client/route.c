@@ -82,6 +82,7 @@ static void promote(struct client *c, struct client_peer *p)
         old->claims_leader = false;
     }
     r->primary = p;
+    r->primary_mono_ns = now_mono(c);
     r->seek_mono_ns = 0;
     r->idle = false;
     p->was_primary = true;

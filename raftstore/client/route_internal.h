@@ -3,8 +3,9 @@
  * Commands go to the primary: a connected node that reports itself as leader. While there is no
  * responsive primary, the client connects to all known nodes and pings them until one claims
  * leadership. An old and a new leader may briefly both do so. The client leaves the old one when it
- * steps down or stops responding. A wrong choice costs only time, because retries are deduplicated
- * by (session, seq). forward.c handles a leader that only the other nodes can reach.
+ * steps down, stops responding or does not confirm the session. A wrong choice costs only time,
+ * because retries are deduplicated by (session, seq). forward.c handles a leader that only the
+ * other nodes can reach.
  *
  * Only a response proves that a connection works. Events, holder probes and leader notices also
  * arrive while the direction towards the node is stalled.
@@ -65,6 +66,11 @@ void route_prefetch_names(struct client *c, uint64_t now);
 /* Return true if `p` is another address of the primary's node, whose connection works.  A change to
  * `p` would discard the pending responses, and a slow commit would cause the same change again. */
 bool route_duplicates_primary(const struct client_peer *p, uint64_t now);
+
+/* Return since when a new primary is late in confirming the session, or 0.  After a slow election, a
+ * leader waits long for its quorum.  If it is partitioned meanwhile, it still responds to pings,
+ * although the other nodes have replaced it. */
+uint64_t route_unconfirmed_mono_ns(const struct client *c, uint64_t now);
 
 /* Return true if the current leader `p` responds so slowly that another node's claim to leadership
  * should be accepted. */

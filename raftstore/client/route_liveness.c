@@ -17,7 +17,9 @@
 #define BEST_TRY_MS 100
 #define RECALL_MS   500 /* The configured nodes get this long, before recalled ones are tried. */
 #define LONG_TTL_MS 10000
-#define OPENING_MS  3000 /* Maximum pause of a proxy client's leader search for one handshake. */
+/* A new primary has this many ping timeouts to confirm the session. */
+#define CONFIRM_PINGS 8
+#define OPENING_MS    3000 /* Maximum pause of a proxy client's leader search for one handshake. */
 /* Input at this rate or above may be a backlog ahead of the pong, and pauses the ping timeouts. */
 #define BACKLOG_BYTES_PER_S 16384u
 #define BACKLOG_MS          5000u /* Maximum of that pause for unsolicited frames. */
@@ -46,9 +48,17 @@ bool route_duplicates_primary(const struct client_peer *p, uint64_t now)
     return primary != NULL && p->node_id == primary->node_id && !is_pong_late(primary, now);
 }
 
+uint64_t route_unconfirmed_mono_ns(const struct client *c, uint64_t now)
+{
+    if (c->route.primary == NULL || c->session.frame_id == 0 || c->session.is_confirmed)
+        return 0;
+    uint64_t due_ns = c->route.primary_mono_ns + CONFIRM_PINGS * ping_limit_ns(c->route.primary);
+    return due_ns < now ? due_ns : 0;
+}
+
 bool route_suspect(const struct client *c, const struct client_peer *p, uint64_t now)
 {
-    if (is_pong_late(p, now))
+    if (is_pong_late(p, now) || route_unconfirmed_mono_ns(c, now) != 0)
         return true;
     uint64_t boot = clock_boot_ns(c->config.clock);
     const struct command *k = TAILQ_FIRST(&c->commands.assigned);

@@ -131,6 +131,7 @@ foreach name, args : {
   'sim-quick-renewal-before-replay': ['--seeds', '8310194-8310194', '--jobs', '--gates'],
   'sim-quick-read-during-release': ['--seeds', '8310182-8310182', '--mounts'],
   'sim-quick-waiter-during-rename': ['--seeds', '8310215-8310215', '--jobs', '--gates'],
+  'sim-quick-replaced-new-leader': ['--seeds', '9220745-9220745', '--mounts'],
   'sim-quick-pool-waiter': ['--seeds', '8602935-8602935', '--mounts'],
   'sim-quick-renamed-report': ['--seeds', '8604037-8604037', '--mounts'],
   'sim-quick-late-binding': ['--seeds', '8607416-8607416', '--mounts'],

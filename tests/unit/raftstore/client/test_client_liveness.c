@@ -142,6 +142,63 @@ static void test_slow_large_frame_causes_no_switch(void **state)
     harness_deinit(&h);
 }
 
+/* Act as a new leader that has yet to hear from a quorum. */
+static bool
+ignore_commands(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
+{
+    (void)k;
+    (void)frame;
+    return command != NULL;
+}
+
+/* Connect a client to such a leader.  The other nodes then follow the node `successor`. */
+static void begin_with_unready_leader(struct harness *h, unsigned successor)
+{
+    n_tunnels = 0;
+    harness_init(h, 3);
+    h->nodes[0].script = ignore_commands;
+    h->nodes[1].script = offer_tunnel;
+    harness_client(h, 7, 10000);
+    RUN_UNTIL(h, client_in_touch(h->client));
+    harness_lead(h, successor);
+    h->nodes[0].leader_id = h->nodes[0].id;
+}
+
+static void test_client_leaves_a_replaced_leader_that_responds_to_pings(void **state)
+{
+    struct harness h;
+    (void)state;
+    begin_with_unready_leader(&h, 2);
+    harness_run_ms(&h, 2000);
+    assert_true(client_session_live(h.client));
+    assert_int_equal(n_tunnels, 0);
+    harness_deinit(&h);
+}
+
+static void test_unreachable_successor_of_such_a_leader_causes_a_tunnel(void **state)
+{
+    struct harness h;
+    (void)state;
+    begin_with_unready_leader(&h, 2);
+    h.nodes[2].mute = true;
+    harness_run_ms(&h, 2500);
+    assert_true(n_tunnels > 0);
+    harness_deinit(&h);
+}
+
+static void test_slow_new_leader_keeps_its_client(void **state)
+{
+    struct harness h;
+    (void)state;
+    begin_with_unready_leader(&h, 0);
+    harness_run_ms(&h, 5000);
+    h.nodes[0].script = NULL;
+    RUN_UNTIL(&h, client_session_live(h.client));
+    assert_int_equal(n_tunnels, 0);
+    assert_int_equal(h.nodes[0].n_connections, 1);
+    harness_deinit(&h);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -150,6 +207,9 @@ int main(void)
         cmocka_unit_test(test_event_flood_leaves_time_to_keep_the_session),
         cmocka_unit_test(test_response_behind_a_backlog_causes_no_switch),
         cmocka_unit_test(test_slow_large_frame_causes_no_switch),
+        cmocka_unit_test(test_client_leaves_a_replaced_leader_that_responds_to_pings),
+        cmocka_unit_test(test_unreachable_successor_of_such_a_leader_causes_a_tunnel),
+        cmocka_unit_test(test_slow_new_leader_keeps_its_client),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
