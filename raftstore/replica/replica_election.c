@@ -27,12 +27,17 @@ static bool awaits_votes(const struct replica *r)
     return r->core.state == RAFT_CANDIDATE && !r->core.candidate_state.in_pre_vote;
 }
 
+/* Return the usual duration of a sync.  One slow sync is ignored. */
+static uint64_t sync_ns(const struct replica *r)
+{
+    const uint64_t *took_ns = r->writes.took_ns;
+    return took_ns[0] < took_ns[1] ? took_ns[0] : took_ns[1];
+}
+
 uint64_t election_calm_ns(const struct replica *r)
 {
-    /* A voter with an equally slow disk may still be storing its vote.  Ignore one slow sync. */
-    const uint64_t *took_ns = r->writes.took_ns;
-    uint64_t from_ns =
-        r->writes.vote_stored_ns + 2 * (took_ns[0] < took_ns[1] ? took_ns[0] : took_ns[1]);
+    /* A voter with an equally slow disk may still be storing its vote. */
+    uint64_t from_ns = r->writes.vote_stored_ns + 2 * sync_ns(r);
     if (is_storing_vote(r))
         return 0;
     return r->writes.vote_stored_ns == 0 ? UINT64_MAX
@@ -104,6 +109,9 @@ static bool is_calm(const struct replica *r, const Hf__RequestVoteResult *m)
     /* Turns are further apart than a vote request travels.  Random delays can tie many times. */
     uint64_t trip_ns = r->now_ns - m->asked_ns;
     uint64_t needed_ns = timeout_ns(r) / 2 + trip_ns / 2 * (4 + 3 * turn(r));
+    /* A candidate stores its own vote before it sends that request. */
+    if (sync_ns(r) > SLOW_VOTE_NS)
+        needed_ns += sync_ns(r) * turn(r);
     return m->calm_ns >= needed_ns && election_calm_ns(r) >= trip_ns + needed_ns;
 }
 

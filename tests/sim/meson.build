@@ -112,6 +112,7 @@ foreach name, args : {
   'sim-quick-replayed-rename': ['--seeds', '417-417', '--jobs', '--gates'],
   'sim-quick-split-votes': ['--seeds', '911737-911737', '--lasting'],
   'sim-quick-distant-voter': ['--seeds', '9811829-9811829', '--lasting'],
+  'sim-quick-split-votes-on-slow-disks': ['--seeds', '9330942-9330942', '--lasting'],
   'sim-quick-missed-break': ['--seeds', '31000797-31000797'],
   'sim-quick-stored-draft': ['--seeds', '31001768-31001768', '--mounts'],
   'sim-quick-renamed-link': ['--seeds', '31004320-31004320', '--mounts'],
