@@ -23,11 +23,16 @@ for _ in range({N_PROCESSES}):
     os.posix_spawnp('sleep', ['sleep', '600'], os.environ, %s)
 stay('holder')"""
 IGNORES_SIGTERM, OBEYS_SIGTERM = WORK % "", WORK % "setsigmask=[]"
-# After its signal and a pause, the holder starts 4,000 processes a second.  They share its memory, as fork() is slower.
-GROWS_LATE = f"""
+# A child that shares the memory of its parent (CLONE_VM) starts ten times as fast as a program.
+CLONE = f"""
 import ctypes, mmap
-libc, stacks = ctypes.CDLL(None), mmap.mmap(-1, {N_PROCESSES} * 4096)
+libc, stacks = ctypes.CDLL(None), mmap.mmap(-1, {2 * N_PROCESSES} * 4096)
 base = ctypes.addressof(ctypes.c_char.from_buffer(stacks))
+def clone(i):
+    assert libc.clone(libc.pause, ctypes.c_void_p(base + (i + 1) * 4096), 0x100 | signal.SIGCHLD, None) > 0
+"""
+# After its signal and a pause, the holder starts 4,000 processes a second.
+GROWS_LATE = CLONE + f"""
 with open('/proc/self/comm', 'w') as name:
     name.write('grower')
 await_signal('holder')
@@ -37,7 +42,7 @@ for i in range({N_PROCESSES}):
         time.sleep(early)
     if i == 100:
         report('growing')
-    libc.clone(libc.pause, ctypes.c_void_p(base + (i + 1) * 4096), 0x100 | signal.SIGCHLD, None)  # CLONE_VM
+    clone(i)
 time.sleep(600)"""
 
 
@@ -91,7 +96,7 @@ def job_that_grows_after_a_foreign_process_ends_before_the_next_grant():
     """Without CAP_KILL, `run` cannot signal the first child, so its guard takes over the renewals."""
     work = ("pid = start('os.setuid(65534); signal.sigwait([signal.SIGUSR1])'); await_signal('idle')\n"
             "os.seteuid(65534); os.kill(pid, signal.SIGUSR1); os.seteuid(0); os.wait()"
-            + IGNORES_SIGTERM.replace(str(N_PROCESSES), str(2 * N_PROCESSES)))
+            f"{CLONE}for i in range({2 * N_PROCESSES}): clone(i)\nstay('holder')")
     code = under_run(work, 3 * GRACE_S, ("setpriv", "--bounding-set=-kill", "--inh-caps=-kill"))
     with racing(OPTIONS, "", HostGate) as race, Job(race, code) as job:
         job.pid("idle")
