@@ -13,9 +13,9 @@
 #include "fs/fuse/fuse_stats.h"
 #include "fs/fuse/lookup_repeat.h"
 #include "fs/fuse/timed_out_walk.h"
-#include "fs/inode/cached_size.h"
 #include "fs/inode/dircache.h"
 #include "fs/inode/inode.h"
+#include "fs/inode/kernel_cache.h"
 #include "fs/lease/auto_renew.h"
 #include "fs/lease/lease_table.h"
 #include "fs/saved/saved.h"
@@ -176,7 +176,7 @@ struct fs {
     struct dir_refresh *dir_refresh; /* Busy directories (fs/ops/dir_refresh.h). */
     struct unconfirmed_lookup unconfirmed[FS_UNCONFIRMED_LOOKUPS]; /* Indexed by thread ID. */
     struct detached_call *detached_calls; /* Left by version 0.3.0; see fs/recovery. */
-    struct size_queue sizes;
+    struct notification_queue sizes, dropped_entries;
     struct loss_hooks loss;
     struct fence_state *fences;   /* Recent losses of locks. */
     struct lost_walk *lost_walks; /* uthash: threads whose current call must fail. */

@@ -2,7 +2,7 @@
 
 #include "fs/core/fs.h"
 #include "fs/fuse/reply.h"
-#include "fs/inode/cached_size.h"
+#include "fs/inode/kernel_cache.h"
 
 void report_snapshot_attach(struct report_snapshot *s,
                             struct report_snapshot **reader,
@@ -50,7 +50,12 @@ void report_snapshot_publish(const struct report_snapshot *s,
      * overwrite the new size. */
     if (s->n_readers == 1)
         invalidate_attributes(fs, node);
-    cached_size_raise(fs, node, report_snapshot_text(s), done, arg);
+    struct bytes text = report_snapshot_text(s);
+    if (text.size == 0)
+        done(arg);
+    else
+        kernel_cache_raise_size(fs, node, text.size, ((const uint8_t *)text.data)[text.size - 1],
+                                done, arg);
 }
 
 bool report_snapshot_serves(const struct fuse_file_info *fi)

@@ -9,7 +9,9 @@
 struct wait_node {
     struct saved saved; /* Must be first. */
     uint64_t number;
-    bool is_used; /* The request for which the kernel looked it up has arrived. */
+    bool is_used;             /* The request for which the kernel looked it up has arrived. */
+    uint64_t n_lookups;       /* The kernel's lookup count of a directory. */
+    struct wait_cache *cache; /* NULL for a directory that only awaits FORGET. */
     UT_hash_handle hh, hh_key;
     TAILQ_ENTRY(wait_node) link;
     /* The last two fields are the key of `hh_key`. */
@@ -17,10 +19,15 @@ struct wait_node {
     char path[];        /* ".wait=30s" or ".wait=30s/NAME". */
 };
 
+struct wait_cache {
+    TAILQ_HEAD(, wait_node) by_age; /* Least recently used first. */
+    unsigned n;
+};
+
 struct wait_state {
     struct fuse_lowlevel_ops next; /* The wrapped handlers. */
     struct wait_node *by_number, *by_key;
-    TAILQ_HEAD(, wait_node) by_age; /* Least recently used first. */
+    struct wait_cache names, directories;
     LIST_HEAD(, opening) openings;
     struct opening *interrupted; /* uthash, by thread. */
     struct opening *restored;    /* uthash, by request ID. */
@@ -31,6 +38,9 @@ struct wait_node *wait_node_look_up(struct fs *fs, uint64_t directory, const cha
 
 /* Return the node that a request names, or NULL if it has been evicted. */
 struct wait_node *wait_node_use(struct fs *fs, uint64_t number);
+
+/* Handle FORGET.  Ignores every node that is not a wait directory. */
+void wait_node_forget(struct fs *fs, uint64_t number, uint64_t n_lookups);
 
 void wait_nodes_restore(struct fs *fs);
 

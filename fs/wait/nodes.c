@@ -1,15 +1,20 @@
-/* The nodes of wait directories, as a cache of bounded size.
+/* The nodes of wait directories and their names, in two caches of bounded size.  By itself, the kernel
+ * forgets a node only under memory pressure.
  *
- * The kernel forgets a name only under memory pressure, so its FORGET is ignored.  A request for an
- * evicted node fails with ESTALE, and the kernel then resolves the path again.  An open descriptor
- * needs only its handle. */
+ * An evicted name is freed.  A request for it fails with ESTALE, and the kernel then looks it up again.
+ * An open descriptor needs only its handle.
+ *
+ * The kernel cannot look up a directory again if a path starts there, as in a working directory or a
+ * bind mount.  An evicted directory therefore only leaves the kernel's cache, and stays until FORGET. */
 #include "fs/wait/internal.h"
 
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"
 
+#include <assert.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #define NODES_CACHED 4096u
 #define NODES_MAX    32768u /* For a burst of lookups whose opens have yet to arrive. */
@@ -20,6 +25,7 @@ static void pack(const struct saved *s, struct buf *out)
     Saved__Inode m = SAVED__INODE__INIT;
     m.number = n->number;
     m.kind = INODE_SAVED_WAIT;
+    m.n_lookups = n->n_lookups;
     m.parent = n->directory;
     m.path = pack_binary(bytes_str(n->path));
     pack_add(out, &m.base);
@@ -41,37 +47,70 @@ static struct bytes key_of(const struct wait_node *n)
                     sizeof n->directory + strlen(n->path));
 }
 
+static bool is_directory(const struct wait_node *n)
+{
+    return (n->number & INODE_WAIT_DIRECTORY_BIT) != 0;
+}
+
+static struct wait_node *find(const struct fs *fs, uint64_t number)
+{
+    struct wait_node *n;
+    HASH_FIND(hh, fs->wait->by_number, &number, sizeof number, n);
+    return n;
+}
+
+static void leave_cache(struct wait_node *n)
+{
+    if (n->cache == NULL)
+        return;
+    TAILQ_REMOVE(&n->cache->by_age, n, link);
+    n->cache->n--;
+    n->cache = NULL;
+}
+
+static struct wait_node *touch(struct wait_state *w, struct wait_node *n, bool is_used)
+{
+    leave_cache(n);
+    n->is_used = is_used || is_directory(n);
+    n->cache = is_directory(n) ? &w->directories : &w->names;
+    TAILQ_INSERT_TAIL(&n->cache->by_age, n, link);
+    n->cache->n++;
+    return n;
+}
+
 static void insert(struct fs *fs, struct wait_node *n, uint64_t place)
 {
     struct wait_state *w = fs->wait;
     struct bytes key = key_of(n);
     HASH_ADD(hh, w->by_number, number, sizeof n->number, n);
     HASH_ADD_KEYPTR(hh_key, w->by_key, key.data, key.size, n);
-    TAILQ_INSERT_TAIL(&w->by_age, n, link);
+    (void)touch(w, n, false);
     saved_begin(&fs->saved, &n->saved, &saved_type, place);
 }
 
-static void evict(struct fs *fs, unsigned n_used_max, unsigned n_max)
+static void node_free(struct fs *fs, struct wait_node *n)
 {
     struct wait_state *w = fs->wait;
-    struct wait_node *n, *next;
-    TAILQ_FOREACH_SAFE(n, &w->by_age, link, next) {
-        if (w->by_key == NULL || HASH_COUNT(w->by_number) <= (n->is_used ? n_used_max : n_max))
-            return;
-        HASH_DELETE(hh, w->by_number, n);
-        HASH_DELETE(hh_key, w->by_key, n);
-        TAILQ_REMOVE(&w->by_age, n, link);
-        saved_end(&fs->saved, &n->saved);
-        free(n);
-    }
+    assert(w->by_number != NULL && w->by_key != NULL);
+    HASH_DELETE(hh, w->by_number, n);
+    HASH_DELETE(hh_key, w->by_key, n);
+    leave_cache(n);
+    saved_end(&fs->saved, &n->saved);
+    free(n);
 }
 
-static struct wait_node *touch(struct wait_state *w, struct wait_node *n, bool is_used)
+static void evict(struct fs *fs, struct wait_cache *cache)
 {
-    n->is_used = is_used;
-    TAILQ_REMOVE(&w->by_age, n, link);
-    TAILQ_INSERT_TAIL(&w->by_age, n, link);
-    return n;
+    struct wait_node *n, *next;
+    TAILQ_FOREACH_SAFE(n, &cache->by_age, link, next) {
+        if (cache->n <= (n->is_used ? NODES_CACHED : NODES_MAX))
+            return;
+        leave_cache(n);
+        if (is_directory(n))
+            kernel_cache_drop_entry(fs, n->directory, n->path);
+        else
+            node_free(fs, n);
+    }
 }
 
 struct wait_node *wait_node_look_up(struct fs *fs, uint64_t directory, const char *path)
@@ -81,20 +120,36 @@ struct wait_node *wait_node_look_up(struct fs *fs, uint64_t directory, const cha
     HASH_FIND(hh_key, fs->wait->by_key, key.data, key.size, known);
     if (known != NULL) {
         free(n);
-        return touch(fs->wait, known, false);
+        n = touch(fs->wait, known, false);
+    } else {
+        n->number = INODE_FREE_BIT | INODE_WAIT_BIT | ++fs->inodes.n_free_made |
+                    (strchr(path, '/') == NULL ? INODE_WAIT_DIRECTORY_BIT : 0);
+        evict(fs, is_directory(n) ? &fs->wait->directories : &fs->wait->names);
+        insert(fs, n, 0);
     }
-    evict(fs, NODES_CACHED, NODES_MAX);
-    n->number = INODE_FREE_BIT | INODE_WAIT_BIT | ++fs->inodes.n_free_made |
-                (strchr(path, '/') == NULL ? INODE_WAIT_DIRECTORY_BIT : 0);
-    insert(fs, n, 0);
+    if (is_directory(n)) {
+        n->n_lookups++;
+        saved_changed(&fs->saved, &n->saved);
+    }
     return n;
 }
 
 struct wait_node *wait_node_use(struct fs *fs, uint64_t number)
 {
-    struct wait_node *n;
-    HASH_FIND(hh, fs->wait->by_number, &number, sizeof number, n);
+    struct wait_node *n = find(fs, number);
     return n != NULL ? touch(fs->wait, n, true) : NULL;
+}
+
+void wait_node_forget(struct fs *fs, uint64_t number, uint64_t n_lookups)
+{
+    struct wait_node *n = find(fs, number);
+    if (n == NULL || !is_directory(n))
+        return;
+    n->n_lookups -= MIN(n_lookups, n->n_lookups);
+    if (n->n_lookups == 0)
+        node_free(fs, n);
+    else
+        saved_changed(&fs->saved, &n->saved);
 }
 
 static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
@@ -102,10 +157,12 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     const Saved__Inode *m = (const Saved__Inode *)message;
     if (m->kind != INODE_SAVED_WAIT)
         return true;
-    if (m->path.len == 0 || wait_node_use(arg, m->number) != NULL)
+    if (m->path.len == 0 || find(arg, m->number) != NULL)
         return false;
     struct wait_node *n = node_new(m->parent, pack_bytes(m->path));
     n->number = m->number;
+    if (is_directory(n))
+        n->n_lookups = MAX(m->n_lookups, 1); /* Version 0.8.0 does not count. */
     insert(arg, n, place);
     return true;
 }
@@ -118,12 +175,17 @@ void wait_nodes_restore(struct fs *fs)
 struct wait_state *wait_new(void)
 {
     struct wait_state *w = xcalloc(1, sizeof *w);
-    TAILQ_INIT(&w->by_age);
+    TAILQ_INIT(&w->names.by_age);
+    TAILQ_INIT(&w->directories.by_age);
     return w;
 }
 
 void wait_free(struct fs *fs)
 {
-    evict(fs, 0, 0);
+    struct wait_node *n, *next;
+    HASH_ITER(hh, fs->wait->by_number, n, next)
+    {
+        node_free(fs, n);
+    }
     free(fs->wait);
 }

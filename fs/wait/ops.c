@@ -75,6 +75,19 @@ static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     }
 }
 
+static void on_forget(fuse_req_t req, fuse_ino_t ino, uint64_t n_lookups)
+{
+    wait_node_forget(fuse_request_fs(req), ino, n_lookups);
+    next(req)->forget(req, ino, n_lookups);
+}
+
+static void on_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forgets)
+{
+    for (size_t i = 0; i < count; i++)
+        wait_node_forget(fuse_request_fs(req), forgets[i].ino, forgets[i].nlookup);
+    next(req)->forget_multi(req, count, forgets);
+}
+
 static void on_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
     if (!inode_is_wait_node(ino)) {
@@ -257,6 +270,8 @@ void wait_install(struct fs *fs, struct fuse_lowlevel_ops *ops)
 {
     fs->wait->next = *ops;
     ops->lookup = on_lookup;
+    ops->forget = on_forget;
+    ops->forget_multi = on_forget_multi;
     ops->getattr = on_getattr;
     ops->setattr = on_setattr;
     ops->open = on_open;

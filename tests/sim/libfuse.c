@@ -3,7 +3,7 @@
 
 #include "fs/fuse/reply.h"
 #include "fs/fuse/request_id.h"
-#include "fs/inode/cached_size.h"
+#include "fs/inode/kernel_cache.h"
 #include "fs/recovery/inflight.h"
 #include "raftstore/base/buf.h"
 
@@ -214,17 +214,31 @@ void fuse_pollhandle_destroy(struct fuse_pollhandle *h)
 }
 
 /* The simulated kernel has no page cache. */
-void cached_size_raise(
-    struct fs *fs, uint64_t node, struct bytes text, void (*done)(void *arg), void *arg)
+void kernel_cache_raise_size(struct fs *fs,
+                             uint64_t node,
+                             uint64_t size,
+                             uint8_t last_byte,
+                             void (*done)(void *arg),
+                             void *arg)
 {
     (void)fs;
     (void)node;
-    (void)text;
-    done(arg);
+    (void)size;
+    (void)last_byte;
+    if (done != NULL)
+        done(arg);
 }
 
 void fs_notify_attr_changed(const struct fs *fs, fuse_ino_t ino)
 {
     (void)fs;
     (void)ino;
+}
+
+/* The simulated kernel caches no names. */
+void kernel_cache_drop_entry(struct fs *fs, uint64_t parent, const char *name)
+{
+    (void)fs;
+    (void)parent;
+    (void)name;
 }

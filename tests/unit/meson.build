@@ -24,7 +24,7 @@ unit_tests = {
       'file/handle_saved.c',
       'inode/inode.c',
       'inode/inode_saved.c',
-      'inode/cached_size.c',
+      'inode/kernel_cache.c',
       'inode/report_snapshot.c',
     ),
   },

@@ -1,4 +1,4 @@
-#include "fs/inode/cached_size.h"
+#include "fs/inode/kernel_cache.h"
 
 #include "fs/core/fs.h"
 #include "raftstore/base/log.h"
@@ -13,20 +13,20 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-struct size_notification {
-    struct size_notification *next;
-    struct fuse_notify_store_out store;
-    uint8_t last_byte;
-    void (*done)(void *arg);
+struct notification {
+    struct notification *next;
+    enum fuse_notify_code code;
+    struct buf body;
+    void (*done)(void *arg); /* May be NULL. */
     void *arg;
 };
 
-static void write_notification(int fd, struct size_notification *n)
+static void write_notification(int fd, struct notification *n)
 {
-    struct fuse_out_header head = {.len = sizeof head + sizeof n->store + 1,
-                                   .error = FUSE_NOTIFY_STORE};
-    struct iovec parts[] = {{&head, sizeof head}, {&n->store, sizeof n->store}, {&n->last_byte, 1}};
-    ssize_t written = writev(fd, parts, 3);
+    struct fuse_out_header head = {.len = (uint32_t)(sizeof head + n->body.size),
+                                   .error = (int)n->code};
+    struct iovec parts[] = {{&head, sizeof head}, {n->body.data, n->body.size}};
+    ssize_t written = writev(fd, parts, 2);
     (void)written; /* The write fails only if the inode or mount no longer exists. */
 }
 
@@ -42,34 +42,36 @@ static void keep_only(int a, int b)
 }
 
 /* Thread function that writes batches to /dev/fuse until it receives an empty one.  A write can
- * block, even against SIGKILL, on a page that is locked until the daemon responds to a READ.  If the
+ * block, even against SIGKILL, on a lock that is held until the daemon responds to a request.  If the
  * daemon crashes then, only its replacement can respond, and the supervisor starts the replacement
  * only after the crashed daemon's descriptors have closed.  The thread must not keep them open. */
 static void *write_batches(void *arg)
 {
-    struct size_queue *q = arg;
+    struct notification_queue *q = arg;
     keep_only(q->fuse_fd, q->sent_fd);
     for (;;) {
         if (sem_wait(&q->has_batch) < 0)
             continue; /* EINTR. */
         if (q->batch == NULL)
             return NULL;
-        for (struct size_notification *n = q->batch; n != NULL; n = n->next)
+        for (struct notification *n = q->batch; n != NULL; n = n->next)
             write_notification(q->fuse_fd, n);
         (void)!write(q->sent_fd, &(uint64_t){1}, sizeof(uint64_t)); /* Cannot overflow. */
     }
 }
 
-static void complete(struct size_notification *n)
+static void complete(struct notification *n)
 {
-    for (struct size_notification *next; n != NULL; n = next) {
+    for (struct notification *next; n != NULL; n = next) {
         next = n->next;
-        n->done(n->arg);
+        if (n->done != NULL)
+            n->done(n->arg);
+        buf_deinit(&n->body);
         free(n);
     }
 }
 
-void cached_size_flush(struct size_queue *q)
+void kernel_cache_flush(struct notification_queue *q)
 {
     if (q->batch != NULL || q->waiting == NULL || !q->is_open)
         return;
@@ -79,7 +81,7 @@ void cached_size_flush(struct size_queue *q)
 }
 
 /* Stop the thread, which must be idle. */
-static void stop(struct size_queue *q)
+static void stop(struct notification_queue *q)
 {
     (void)sem_post(&q->has_batch);
     if (q->has_thread)
@@ -92,8 +94,8 @@ static void stop(struct size_queue *q)
 
 static void on_sent(uv_poll_t *poll, int status, int events)
 {
-    struct size_queue *q = poll->data;
-    struct size_notification *sent = q->batch;
+    struct notification_queue *q = poll->data;
+    struct notification *sent = q->batch;
     (void)status; /* An eventfd has no error states. */
     (void)events;
     if (read(q->sent_fd, &(uint64_t){0}, sizeof(uint64_t)) < 0)
@@ -104,9 +106,10 @@ static void on_sent(uv_poll_t *poll, int status, int events)
     complete(sent);
 }
 
-int cached_size_open(struct size_queue *q, uv_loop_t *loop, int fuse_fd)
+int kernel_cache_open(struct notification_queue *q, uv_loop_t *loop, int fuse_fd)
 {
-    *q = (struct size_queue){.fuse_fd = fuse_fd, .sent_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
+    *q = (struct notification_queue){.fuse_fd = fuse_fd,
+                                     .sent_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
     if (q->sent_fd < 0)
         return -errno;
     int r = uv_poll_init(loop, &q->sent, q->sent_fd);
@@ -120,7 +123,7 @@ int cached_size_open(struct size_queue *q, uv_loop_t *loop, int fuse_fd)
     return uv_poll_start(&q->sent, UV_READABLE, on_sent);
 }
 
-void cached_size_close(struct size_queue *q)
+void kernel_cache_close(struct notification_queue *q)
 {
     if (!q->is_open)
         return;
@@ -130,7 +133,7 @@ void cached_size_close(struct size_queue *q)
 }
 
 /* Start the thread unless it is running.  Return: false on failure. */
-static bool start_thread(struct size_queue *q)
+static bool start_thread(struct notification_queue *q)
 {
     int error = q->has_thread ? 0 : pthread_create(&q->thread, NULL, write_batches, q);
     if (error != 0)
@@ -141,20 +144,37 @@ static bool start_thread(struct size_queue *q)
     return q->has_thread;
 }
 
-void cached_size_raise(
-    struct fs *fs, uint64_t node, struct bytes text, void (*done)(void *arg), void *arg)
+static void enqueue(struct notification_queue *q, struct notification notification)
 {
-    if (text.size == 0 || !fs->sizes.is_open || !start_thread(&fs->sizes)) {
-        done(arg);
+    struct notification *n = xmemdup(&notification, sizeof notification);
+    if (!q->is_open || !start_thread(q)) {
+        complete(n);
         return;
     }
-    struct size_notification *n = xmalloc(sizeof *n);
-    *n = (struct size_notification){
-        .next = fs->sizes.waiting,
-        .store = {.nodeid = node, .offset = text.size - 1, .size = 1},
-        .last_byte = ((const uint8_t *)text.data)[text.size - 1],
-        .done = done,
-        .arg = arg,
-    };
-    fs->sizes.waiting = n;
+    n->next = q->waiting;
+    q->waiting = n;
+}
+
+void kernel_cache_raise_size(struct fs *fs,
+                             uint64_t node,
+                             uint64_t size,
+                             uint8_t last_byte,
+                             void (*done)(void *arg),
+                             void *arg)
+{
+    struct fuse_notify_store_out store = {.nodeid = node, .offset = size - 1, .size = 1};
+    struct notification n = {.code = FUSE_NOTIFY_STORE, .done = done, .arg = arg};
+    buf_add(&n.body, &store, sizeof store);
+    buf_add(&n.body, &last_byte, 1);
+    enqueue(&fs->sizes, n);
+}
+
+void kernel_cache_drop_entry(struct fs *fs, uint64_t parent, const char *name)
+{
+    struct fuse_notify_inval_entry_out entry = {.parent = parent,
+                                                .namelen = (uint32_t)strlen(name)};
+    struct notification n = {.code = FUSE_NOTIFY_INVAL_ENTRY};
+    buf_add(&n.body, &entry, sizeof entry);
+    buf_add(&n.body, name, entry.namelen + 1);
+    enqueue(&fs->dropped_entries, n);
 }
