@@ -52,7 +52,7 @@ static bool is_directory(const struct wait_node *n)
     return (n->number & INODE_WAIT_DIRECTORY_BIT) != 0;
 }
 
-static struct wait_node *find(const struct fs *fs, uint64_t number)
+struct wait_node *wait_node_find(const struct fs *fs, uint64_t number)
 {
     struct wait_node *n;
     HASH_FIND(hh, fs->wait->by_number, &number, sizeof number, n);
@@ -136,13 +136,13 @@ struct wait_node *wait_node_look_up(struct fs *fs, uint64_t directory, const cha
 
 struct wait_node *wait_node_use(struct fs *fs, uint64_t number)
 {
-    struct wait_node *n = find(fs, number);
+    struct wait_node *n = wait_node_find(fs, number);
     return n != NULL ? touch(fs->wait, n, true) : NULL;
 }
 
 void wait_node_forget(struct fs *fs, uint64_t number, uint64_t n_lookups)
 {
-    struct wait_node *n = find(fs, number);
+    struct wait_node *n = wait_node_find(fs, number);
     if (n == NULL || !is_directory(n))
         return;
     n->n_lookups -= MIN(n_lookups, n->n_lookups);
@@ -157,7 +157,7 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     const Saved__Inode *m = (const Saved__Inode *)message;
     if (m->kind != INODE_SAVED_WAIT)
         return true;
-    if (m->path.len == 0 || find(arg, m->number) != NULL)
+    if (m->path.len == 0 || wait_node_find(arg, m->number) != NULL)
         return false;
     struct wait_node *n = node_new(m->parent, pack_bytes(m->path));
     n->number = m->number;

@@ -46,6 +46,7 @@ struct opening {
     struct fuse_ctx caller;
     struct inode *directory; /* Holds a reference. */
     char *path;              /* Of the lock. */
+    fuse_ino_t node;         /* 0 if it has been evicted. */
     uint64_t opened_ino;
     struct handle_wait wait; /* The handle has a copy. */
     struct buf credentials;
@@ -146,6 +147,8 @@ static int on_locked(fuse_req_t req, int error, void *arg)
     if (error == 0) {
         h->wait.unique = 0;
         handle_changed(h);
+        if (!h->wait.keeps_size) /* The next open of the name then restores its size. */
+            fs_notify_attr_changed(o->fs, o->node);
         o->handle = NULL;
         opening_free(o);
         return fs_reply_open(req, &(struct fuse_file_info){.fh = h->number, .direct_io = 1});
@@ -400,7 +403,7 @@ static int opening_for(fuse_req_t req, const struct wait_node *node, struct open
     return 0;
 }
 
-void opening_begin(fuse_req_t req, const struct wait_node *node)
+void opening_begin(fuse_req_t req, const struct wait_node *node, bool truncates)
 {
     struct fs *fs = fuse_request_fs(req);
     struct opening *o;
@@ -411,6 +414,8 @@ void opening_begin(fuse_req_t req, const struct wait_node *node)
         return;
     }
     o->req = req;
+    o->node = node != NULL ? node->number : 0;
+    o->wait.keeps_size = !truncates;
     o->caller = *fuse_req_ctx(req);
     o->wait.unique = request_id_keep(req);
     if (o->handle != NULL)

@@ -5,9 +5,10 @@
  * cache them.  The descriptor's handle refers to a private inode of DIR/NAME, and is an ordinary flock
  * holder for the rest of the daemon.
  *
- *     nodes.c    the node numbers that the kernel knows
- *     opening.c  an OPEN until its reply
- *     ops.c      the FUSE handlers */
+ *     nodes.c       the node numbers that the kernel knows
+ *     opening.c     an OPEN until its reply
+ *     descriptor.c  the calls on an open descriptor
+ *     ops.c         the FUSE handlers */
 #ifndef HOLDFAST_FS_WAIT_WAIT_H
 #define HOLDFAST_FS_WAIT_WAIT_H
 

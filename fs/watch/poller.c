@@ -5,6 +5,7 @@
 #include "fs/cluster/target.h"
 #include "fs/flock/handle_locks.h"
 #include "fs/flock/lock_owner.h"
+#include "fs/flock/request.h"
 #include "fs/fuse/reply.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/protocol.h"
@@ -72,11 +73,18 @@ static bool is_unread(const struct handle *h)
     return h->reading != POLL_READING_DONE && (!h->was_locked || handle_is_wait(h));
 }
 
+/* Another process may have a copy of a wait descriptor, and must learn of its release. */
+static bool is_released(const struct handle *h)
+{
+    const struct lock_owner *l = lock_owner_of_handle(h);
+    return handle_is_wait(h) && (l == NULL || flock_is_unlocking(l));
+}
+
 static unsigned events_of(const struct poller *p)
 {
     const struct handle *h = p->handle;
     unsigned events = POLLOUT | POLLWRNORM;
-    if (handle_lost(h))
+    if (handle_lost(h) || is_released(h))
         return events | POLLERR | POLLHUP;
     if (h->has_news || h->wanted || is_unread(h))
         events |= POLLIN | POLLRDNORM;
