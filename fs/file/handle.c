@@ -102,6 +102,7 @@ void handle_closed(struct handle *h)
 {
     h->closed = true;
     handle_drop_snapshot(h);
+    open_trace_remove(&h->fs->traces, h->number);
     h->inode->n_open--;
     LIST_REMOVE(h, in_inode);
     saved_end(&h->fs->saved, &h->saved);

@@ -240,6 +240,7 @@ void job_signal_init(struct fs *fs, struct job_journal *journal)
 {
     stopping_init(&fs->stopping, journal, &fs->saved,
                   (struct stopping_hooks){offer_locks, on_searched, wake, fs});
+    fs->stopping.search.traces = &fs->traces;
     fs->stop_timer = (struct boot_timer){.cb = on_timer, .arg = fs};
 }
 
@@ -253,6 +254,21 @@ void job_signal_send(struct fs *fs, bool is_urgent)
             fs->on_deadline(fs->arg, 0);
     }
     wake(fs);
+}
+
+void job_signal_on_open(struct handle *h, uint32_t tid)
+{
+    h->fork_stamp = job_fork_stamp();
+    if (!job_signal_applies(h->fs, NULL) || tid == 0)
+        return;
+    struct open_trace t = {.handle = h->number,
+                           .node = handle_is_wait(h) ? h->opened_ino | INODE_WAIT_BIT
+                                                     : h->inode->number,
+                           .opener = process_leader_of(tid),
+                           .opened = job_origin_now(0),
+                           .heirs = &h->heirs};
+    open_trace_add(&h->fs->traces, &t);
+    handle_changed(h);
 }
 
 uint32_t job_signal_on_flush(struct handle *h, uint32_t tid)
@@ -274,6 +290,8 @@ uint32_t job_signal_on_flush(struct handle *h, uint32_t tid)
             lock_owner_changed(l);
         }
     }
+    if (open_trace_note_close(&h->fs->traces, h->number, tid))
+        handle_changed(h);
     /* The caller may have many children, but only one that is younger than the open is an heir. */
     if ((is_enabled || is_needed) && (h->fork_stamp == 0 || h->fork_stamp != job_fork_stamp()) &&
         job_note_close(&h->heirs, tid, is_enabled))

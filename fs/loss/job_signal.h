@@ -23,6 +23,9 @@ void job_signal_lease(struct fs *fs, struct lease *h, struct stop_plan plan);
  * @is_urgent: signal all of them, because nothing delays the next grant. */
 void job_signal_send(struct fs *fs, bool is_urgent);
 
+/* Call before the reply to an open that succeeds.  @tid: the opening thread. */
+void job_signal_on_open(struct handle *h, uint32_t tid);
+
 /* Call for FLUSH, before it releases any lock.  @tid: the closing thread.
  * Return: as stopping_note_close(). */
 uint32_t job_signal_on_flush(struct handle *h, uint32_t tid);

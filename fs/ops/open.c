@@ -20,7 +20,6 @@
 #include "fs/ops/small_file_ops.h"
 #include "fs/ops/write.h"
 #include "fs/ops/write_draft.h"
-#include "fs/sys/job.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/poller.h"
 #include "raftstore/base/lock_name.h"
@@ -34,7 +33,7 @@ bool ops_reply_create(fuse_req_t req, struct handle *h, struct fuse_file_info fi
     struct fs *fs = h->fs;
     struct fuse_entry_param entry = {.ino = h->inode->number, .attr_timeout = timeout_s};
     name_access_create(req, h);
-    h->fork_stamp = job_fork_stamp();
+    job_signal_on_open(h, (uint32_t)fuse_req_ctx(req)->pid);
     handle_changed(h);
     attr_inode(h->inode, &entry.attr);
     fi.fh = h->number;
@@ -136,7 +135,7 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     if (inode->file_id != 0 && inode->n_open == 1)
         fs_notify_attr_changed(fs, inode->number);
     handle->seen = inode->state; /* From the lookup that preceded this open. */
-    handle->fork_stamp = job_fork_stamp();
+    job_signal_on_open(handle, (uint32_t)fuse_req_ctx(req)->pid);
     poll_on_open(handle, fi->flags);
     handle_changed(handle);
     fi->fh = handle->number;

@@ -237,6 +237,7 @@ void lost_signal_clear(struct holders *h)
     saved_init(&h->unsaved, NULL);
     stopping_init(&h->stopping, h->journal, &h->unsaved,
                   (struct stopping_hooks){.offer_locks = offer_locks, .arg = h});
+    h->stopping.search.traces = &h->files.traces;
 }
 
 void lost_signal_expect(struct holders *h, int records_fd, uint64_t deadline_boot_ns)

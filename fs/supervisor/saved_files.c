@@ -1,6 +1,7 @@
 #include "fs/supervisor/saved_files.h"
 
 #include "fs/inode/inode.h"
+#include "fs/saved/saved_fields.h"
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"
@@ -58,6 +59,7 @@ add_handle(struct saved_files *files, const struct identities *all, const Saved_
             (struct file_identity){all->device, {m->opened_ino, m->opened_ino, m->opened_ino}};
     for (size_t i = 0; i < m->n_heirs; i++)
         id_list_add(&f->heirs, m->heirs[i]);
+    saved_trace_restore(&files->traces, m, &f->heirs);
     HASH_ADD(hh, files->by_number, number, sizeof f->number, f);
     if (f->lease != 0)
         HASH_ADD(hh_lease, files->by_lease, lease, sizeof f->lease, f);
@@ -95,6 +97,7 @@ void saved_files_clear(struct saved_files *files)
     HASH_CLEAR(hh, files->by_number);
     for (; f != NULL; f = next) {
         next = f->hh.next;
+        open_trace_remove(&files->traces, f->number);
         free(f->heirs.ids);
         free(f);
     }

@@ -20,6 +20,7 @@ struct saved_file {
 /* All zeros is an empty set. */
 struct saved_files {
     struct saved_file *by_number, *by_lease;
+    struct open_traces traces;
 };
 
 /* Fill an empty set. */

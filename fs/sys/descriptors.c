@@ -16,6 +16,8 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#define PAIRS_MAX 256u /* Descriptors that one call compares. */
+
 struct descriptor {
     uint64_t ino;
     uint32_t number;
@@ -142,22 +144,48 @@ static bool can_compare(uint32_t pid)
     return (state == 'S' || state == 'T') && open_files_has_program(pid);
 }
 
-bool descriptors_differ(struct descriptors *a,
-                        struct descriptors *b,
-                        const struct file_identity *file)
+/* @i, @k: positions in the two lists. */
+static enum sharing
+compare_opens(const struct descriptors *a, uint32_t i, const struct descriptors *b, uint32_t k)
+{
+    if (a->list[i].access_mode != b->list[k].access_mode)
+        return SHARING_NONE;
+    if (!can_compare(a->thread) || !can_compare(b->thread))
+        return SHARING_UNKNOWN;
+    long r = syscall(SYS_kcmp, (pid_t)a->thread, (pid_t)b->thread, KCMP_FILE,
+                     (unsigned long)a->list[i].number, (unsigned long)b->list[k].number);
+    if (r < 0)
+        return SHARING_UNKNOWN;
+    return r == 0 ? SHARING_ALL : SHARING_NONE;
+}
+
+size_t descriptors_count_opens(struct descriptors *d, const struct file_identity *file)
+{
+    struct id_list found = find(d, file);
+    size_t n = found.n;
+    for (size_t i = 1; i < found.n && found.n <= PAIRS_MAX; i++)
+        n -= compare_opens(d, found.ids[i - 1], d, found.ids[i]) == SHARING_ALL;
+    free(found.ids);
+    return n;
+}
+
+enum sharing
+descriptors_compare(struct descriptors *a, struct descriptors *b, const struct file_identity *file)
 {
     struct id_list x = find(a, file), y = find(b, file);
-    bool differ = x.n > 0 && y.n > 0;
-    for (size_t i = 0; differ && i < x.n * y.n; i++) {
-        const struct descriptor *p = &a->list[x.ids[i % x.n]], *q = &b->list[y.ids[i / x.n]];
-        differ = p->access_mode != q->access_mode ||
-                 (can_compare(a->thread) && can_compare(b->thread) &&
-                  syscall(SYS_kcmp, (pid_t)a->thread, (pid_t)b->thread, KCMP_FILE,
-                          (unsigned long)p->number, (unsigned long)q->number) > 0);
+    bool has_all = x.n > 0 && y.n > 0 && x.n * y.n <= PAIRS_MAX, has_none = has_all;
+    for (size_t k = 0; k < y.n && (has_all || has_none); k++) {
+        enum sharing pair = SHARING_NONE;
+        for (size_t i = 0; i < x.n && pair == SHARING_NONE; i++)
+            pair = compare_opens(a, x.ids[i], b, y.ids[k]);
+        has_all &= pair == SHARING_ALL;
+        has_none &= pair == SHARING_NONE;
     }
     free(x.ids);
     free(y.ids);
-    return differ;
+    if (has_all)
+        return SHARING_ALL;
+    return has_none ? SHARING_NONE : SHARING_UNKNOWN;
 }
 
 bool descriptors_are_closing(const struct descriptors *d)

@@ -36,10 +36,17 @@ bool descriptors_are_closing(const struct descriptors *d);
 /* Return false if the process is known not to have `file` open. */
 bool descriptors_may_have(struct descriptors *d, const struct file_identity *file);
 
-/* Return true if both processes have `file` open, and are known to have opened it separately. */
-bool descriptors_differ(struct descriptors *a,
-                        struct descriptors *b,
-                        const struct file_identity *file);
+/* Return how many opens of `file` the process has.  Duplicates can count separately. */
+size_t descriptors_count_opens(struct descriptors *d, const struct file_identity *file);
+
+enum sharing {
+    SHARING_UNKNOWN,
+    SHARING_NONE, /* Both processes have the file open, but separately. */
+    SHARING_ALL,  /* The first process has every open of the file that the second has. */
+};
+
+enum sharing
+descriptors_compare(struct descriptors *a, struct descriptors *b, const struct file_identity *file);
 
 /* Return st_dev of the file system on `dir` without sending it a request, or 0. */
 uint64_t descriptors_device_of(const char *dir);

@@ -28,6 +28,8 @@ struct job_process {
     uint64_t last_job;
     enum descent descent;
     bool is_queued, is_examined, is_member;
+    bool
+        is_excluded; /* It has only other opens, so its children have only those unless they are heirs. */
     UT_hash_handle hh;
 };
 
@@ -43,7 +45,7 @@ static struct job_process *process_at(struct job_search *s, uint32_t pid)
     if (p->last_job != s->n_jobs) {
         p->last_job = s->n_jobs;
         p->descent = DESCENT_OTHER;
-        p->is_queued = p->is_examined = p->is_member = false;
+        p->is_queued = p->is_examined = p->is_member = p->is_excluded = false;
     }
     return p;
 }
@@ -70,7 +72,7 @@ static void enqueue(struct job_search *s, uint32_t pid, enum descent descent)
 /* Return: false if the call must be repeated, so that the caller first learns of a long search. */
 static bool queue_children(struct job_search *s, struct job_process *p)
 {
-    if (!p->is_member && s->job->heirs == NULL)
+    if (!p->is_member && (s->job->heirs == NULL || p->is_excluded))
         return true;
     if (!p->is_listed) {
         size_t n_threads = process_count_threads(p->descriptors.pid);
@@ -111,18 +113,34 @@ static void add_root(struct job_search *s, struct job_process *p, bool is_holder
     }
 }
 
+/* Return true if the process's descriptors of the file all belong to other opens. */
+static bool has_only_other_opens(const struct job_search *s, struct descriptors *d)
+{
+    const struct open_trace *t = open_trace_find(s->traces, s->job->handle);
+    if (t == NULL || d->is_hidden || s->ignores_traces)
+        return false;
+    /* The traces lack a close whose FLUSH the mount has not read. */
+    return open_trace_excludes(t, d->pid, descriptors_count_opens(d, &s->job->file)) &&
+           !descriptors_are_closing(d);
+}
+
 /* The result is valid only if some of the budget remains.  @sharer: a PID, or 0. */
 static bool has_descriptor(struct job_search *s, struct job_process *p, uint32_t sharer)
 {
     const struct lock_job *job = s->job;
+    enum sharing sharing = job->has_other_opens ? SHARING_UNKNOWN : SHARING_ALL;
     if (job->heirs == NULL || !descriptors_read(&p->descriptors, &s->budget) ||
         !descriptors_may_have(&p->descriptors, &job->file))
         return false;
-    if (!job->has_other_opens || sharer == 0)
-        return true;
-    struct descriptors *other = &process_at(s, sharer)->descriptors;
-    return descriptors_read(other, &s->budget) &&
-           !descriptors_differ(&p->descriptors, other, &job->file);
+    if (sharing == SHARING_UNKNOWN && sharer != 0) {
+        struct descriptors *other = &process_at(s, sharer)->descriptors;
+        if (!descriptors_read(other, &s->budget))
+            return false;
+        sharing = descriptors_compare(&p->descriptors, other, &job->file);
+    }
+    p->is_excluded = sharing == SHARING_UNKNOWN && has_only_other_opens(s, &p->descriptors);
+    s->has_excluded |= p->is_excluded;
+    return sharing != SHARING_NONE && !p->is_excluded;
 }
 
 static bool is_successor(struct job_search *s, uint32_t pid)
@@ -202,7 +220,7 @@ void job_search_begin(struct job_search *s, const struct lock_job *job, unsigned
     s->n_eligible = n_eligible;
     s->members.n = s->queue.n = s->n_examined = 0;
     s->holder = s->n_turns = 0;
-    s->is_long = false;
+    s->is_long = s->has_excluded = s->ignores_traces = false;
     s->budget -= PROCESS_READS;
     if (job->n_successors > 0)
         add_root(s, find_running(s, job->successors[0]), true);
@@ -222,7 +240,14 @@ bool job_search_continue(struct job_search *s)
     add_root(s, ancestor, true);
     if (!is_successor(s, job->keeper.pid))
         add_root(s, find_running(s, job->keeper), false);
-    return examine_queue(s);
+    if (!examine_queue(s))
+        return false;
+    if (s->members.n > 0 || !s->has_excluded)
+        return true;
+    /* Some process has the open file.  It may be one of those, if a socket has passed the descriptor. */
+    job_search_begin(s, job, s->n_eligible);
+    s->ignores_traces = true;
+    return job_search_continue(s);
 }
 
 struct process_id
@@ -231,25 +256,6 @@ job_search_member(struct job_search *s, size_t index, struct job_origin *ret_sin
     const struct job_process *p = process_at(s, s->members.ids[index]);
     *ret_since = p->descent == DESCENT_NEW ? (struct job_origin){0} : lock_job_origin(s->job);
     return p->id;
-}
-
-static int compare_ids(const void *a, const void *b)
-{
-    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-    return (x > y) - (x < y);
-}
-
-/* Remove duplicates and the processes that no longer exist. */
-static void compact(struct id_list *l)
-{
-    size_t n = 0;
-    if (l->n > 0)
-        qsort(l->ids, l->n, sizeof l->ids[0], compare_ids);
-    for (size_t i = 0; i < l->n; i++) {
-        if ((n == 0 || l->ids[n - 1] != l->ids[i]) && process_has_thread(l->ids[i], l->ids[i]))
-            l->ids[n++] = l->ids[i];
-    }
-    l->n = n;
 }
 
 void job_search_clear(struct job_search *s)
@@ -265,7 +271,7 @@ void job_search_clear(struct job_search *s)
     }
     free(s->queue.ids);
     free(s->members.ids);
-    *s = (struct job_search){.budget = s->budget};
+    *s = (struct job_search){.budget = s->budget, .traces = s->traces};
 }
 
 bool job_note_close(struct id_list *heirs, uint32_t tid, bool is_thorough)
@@ -276,7 +282,7 @@ bool job_note_close(struct id_list *heirs, uint32_t tid, bool is_thorough)
     if (heirs->n == n)
         return false;
     if (n > 0)
-        compact(heirs);
+        pid_list_compact(heirs);
     return true;
 }
 

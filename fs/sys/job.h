@@ -13,6 +13,7 @@
 #define HOLDFAST_FS_SYS_JOB_H
 
 #include "fs/sys/descriptors.h"
+#include "fs/sys/open_trace.h"
 #include "fs/sys/process.h"
 
 #define JOB_FEW_THREADS                                                                            \
@@ -45,10 +46,11 @@ static inline struct job_origin lock_job_origin(const struct lock_job *job)
 /* A search for the members of one job after another, which reads each process once.  Initially zero. */
 struct job_search {
     long budget; /* The reads of /proc that remain in this turn.  The caller sets it. */
-    const struct lock_job *job; /* The caller may add heirs between the turns. */
-    uint32_t holder;            /* A PID, or 0. */
-    struct id_list members;     /* Those found so far.  The holder is the first. */
-    bool is_long;               /* The job has thousands of threads, processes or descriptors. */
+    const struct open_traces *traces; /* The caller sets it; may be NULL. */
+    const struct lock_job *job;       /* The caller may add heirs between the turns. */
+    uint32_t holder;                  /* A PID, or 0. */
+    struct id_list members;           /* Those found so far.  The holder is the first. */
+    bool is_long; /* The job has thousands of threads, processes or descriptors. */
 
     /* Private. */
     struct job_process *processes;
@@ -56,6 +58,7 @@ struct job_search {
     size_t n_examined;    /* Progress in `queue`. */
     unsigned n_eligible, n_turns;
     uint64_t n_jobs;
+    bool has_excluded, ignores_traces;
 };
 
 /* @n_eligible: how many of the successors can be the holder. */

@@ -21,6 +21,7 @@
 #include "fs/fuse/reply.h"
 #include "fs/fuse/request_id.h"
 #include "fs/inode/path.h"
+#include "fs/loss/job_signal.h"
 #include "fs/ops/dir_refresh.h"
 #include "fs/ops/ops.h"
 #include "fs/ops/rate_limit.h"
@@ -146,6 +147,7 @@ static int on_locked(fuse_req_t req, int error, void *arg)
     struct handle *h = o->handle;
     if (error == 0) {
         h->wait.unique = 0;
+        job_signal_on_open(h, (uint32_t)o->caller.pid);
         handle_changed(h);
         if (!h->wait.keeps_size) /* The next open of the name then restores its size. */
             fs_notify_attr_changed(o->fs, o->node);
@@ -173,7 +175,6 @@ static struct handle *new_handle(const struct opening *o)
     struct handle *h = handle_new(o->fs, i->number, i, NULL);
     inode_unref(&o->fs->inodes, i);
     buf_add(&h->credentials, o->credentials.data, o->credentials.size);
-    h->fork_stamp = job_fork_stamp();
     h->reading = POLL_READING_OPENED;
     return h;
 }

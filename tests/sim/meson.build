@@ -14,6 +14,7 @@ sim_exe = executable(
   fs_logic_sources,
   files(
     '../../fs/sys/job.c',
+    '../../fs/sys/open_trace.c',
     '../../raftstore/base/records.c',
     '../model/fairness/oracle.c',
     'alarm.c',

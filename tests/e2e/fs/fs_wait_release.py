@@ -7,7 +7,7 @@ import subprocess
 
 from progress import in_background
 from races import attempt, check_all, outcome, racing
-from stopping_jobs import crash
+from stopping_jobs import Job, break_lock, crash
 from wait_dirs import poll, probe, queue, take, token_of
 
 # seconds: 10
@@ -126,3 +126,21 @@ def test_release_that_times_out_continues_in_the_background():
         race.gate.release()
         take(b, "job")
         write(fd)
+
+
+def test_released_descriptor_makes_no_process_a_member():
+    def check(closes, restarts):
+        opens = "fd = opened('.wait=forever/job'); "
+        code = f"""{opens}start("stay('pool')"); os.write(fd, b'release'); {closes}{opens}worker(); stay('holder')"""
+        with Job(race, code) as job:
+            for name in "pool", "worker", "holder":
+                job.pid(name)
+            if restarts:
+                crash(race.mounts[0])
+            break_lock(job, "job")
+            job.wait_exited("holder")
+            job.wait_exited("worker")
+            assert not job.is_signaled("pool")
+
+    with racing("lost=KILL", "") as race:
+        check_all(check, itertools.product(("", "os.close(fd); "), (False, True)))

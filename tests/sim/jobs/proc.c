@@ -159,10 +159,16 @@ bool descriptors_may_have(struct descriptors *d, const struct file_identity *fil
     return find_handle(d, file) != 0;
 }
 
-bool descriptors_differ(struct descriptors *a,
-                        struct descriptors *b,
-                        const struct file_identity *file)
+size_t descriptors_count_opens(struct descriptors *d, const struct file_identity *file)
+{
+    return find_handle(d, file) != 0;
+}
+
+enum sharing
+descriptors_compare(struct descriptors *a, struct descriptors *b, const struct file_identity *file)
 {
     uint64_t x = find_handle(a, file), y = find_handle(b, file);
-    return x != 0 && y != 0 && x != y;
+    if (x == 0 || y == 0)
+        return SHARING_UNKNOWN;
+    return x == y ? SHARING_ALL : SHARING_NONE;
 }

@@ -1,0 +1,147 @@
+#include "fs/sys/open_trace.h"
+
+#include "raftstore/base/buf.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#define CLOSERS_MAX                                                                                \
+    1024u /* Each close saves the list, so a trace ends if half of these are alive. */
+#define INSTALL_TICKS 10u /* A descriptor appears in /proc only after the opener has woken up. */
+
+static struct open_trace *first_of_node(const struct open_traces *all, uint64_t node)
+{
+    struct open_trace *t;
+    HASH_FIND(hh_node, all->by_node, &node, sizeof node, t);
+    return t;
+}
+
+struct open_trace *open_trace_find(const struct open_traces *all, uint64_t handle)
+{
+    struct open_trace *t = NULL;
+    if (all != NULL)
+        HASH_FIND(hh, all->by_handle, &handle, sizeof handle, t);
+    return t;
+}
+
+void open_trace_add(struct open_traces *all, const struct open_trace *trace)
+{
+    open_trace_remove(all, trace->handle);
+    struct open_trace *t = xmemdup(trace, sizeof *trace), *first = first_of_node(all, t->node);
+    t->closers = (struct id_list){0};
+    for (size_t i = 0; i < trace->closers.n; i++)
+        id_list_add(&t->closers, trace->closers.ids[i]);
+    t->next = first != NULL ? first : t;
+    t->previous = first != NULL ? first->previous : t;
+    t->next->previous = t;
+    t->previous->next = t;
+    HASH_ADD(hh, all->by_handle, handle, sizeof t->handle, t);
+    if (first == NULL)
+        HASH_ADD(hh_node, all->by_node, node, sizeof t->node, t);
+}
+
+void open_trace_remove(struct open_traces *all, uint64_t handle)
+{
+    struct open_trace *t = open_trace_find(all, handle);
+    if (t == NULL)
+        return;
+    struct open_trace *next = t->next;
+    assert(all->by_handle != NULL && all->by_node != NULL);
+    if (first_of_node(all, t->node) == t) {
+        HASH_DELETE(hh_node, all->by_node, t);
+        if (next != t)
+            HASH_ADD(hh_node, all->by_node, node, sizeof next->node, next);
+    }
+    HASH_DELETE(hh, all->by_handle, t);
+    next->previous = t->previous;
+    t->previous->next = next;
+    free(t->closers.ids);
+    free(t);
+}
+
+static int compare_ids(const void *a, const void *b)
+{
+    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+    return (x > y) - (x < y);
+}
+
+void pid_list_compact(struct id_list *l)
+{
+    size_t n = 0;
+    if (l->n > 0)
+        qsort(l->ids, l->n, sizeof l->ids[0], compare_ids);
+    for (size_t i = 0; i < l->n; i++) {
+        if ((n == 0 || l->ids[n - 1] != l->ids[i]) && process_has_thread(l->ids[i], l->ids[i]))
+            l->ids[n++] = l->ids[i];
+    }
+    l->n = n;
+}
+
+static bool contains(const struct id_list *l, uint32_t pid)
+{
+    for (size_t i = 0; i < l->n; i++) {
+        if (l->ids[i] == pid)
+            return true;
+    }
+    return false;
+}
+
+bool open_trace_has_closer(const struct open_trace *t, uint32_t pid)
+{
+    return t != NULL && contains(&t->closers, pid);
+}
+
+bool open_trace_note_close(struct open_traces *all, uint64_t handle, uint32_t tid)
+{
+    struct open_trace *t = tid != 0 ? open_trace_find(all, handle) : NULL;
+    if (t == NULL)
+        return false;
+    bool is_opener = tid == t->opener || process_has_thread(t->opener, tid);
+    uint32_t pid = is_opener ? t->opener : process_leader_of(tid);
+    if (contains(&t->closers, pid))
+        return false;
+    bool is_full = t->closers.n >= CLOSERS_MAX;
+    if (is_full)
+        pid_list_compact(&t->closers);
+    if (pid == 0 || (is_full && t->closers.n > CLOSERS_MAX / 2))
+        open_trace_remove(all, handle);
+    else
+        id_list_add(&t->closers, pid);
+    return true;
+}
+
+struct candidate {
+    uint32_t pid, parent;
+    bool is_older;  /* It cannot have inherited the open that is in question. */
+    uint64_t ticks; /* The current time. */
+};
+
+/* A process that has had the open in question must be certain to have `other`.  For an older process,
+ * it is enough to have had it. */
+static bool accounts_for(const struct open_trace *other, const struct candidate *c)
+{
+    bool is_installed = other->closers.n > 0 || other->opened.ticks + INSTALL_TICKS < c->ticks;
+    if (!c->is_older && (!is_installed || contains(&other->closers, c->pid)))
+        return false;
+    if (other->opener == c->pid)
+        return true;
+    bool is_from_opener =
+        other->opener == c->parent && (c->is_older || !contains(&other->closers, c->parent));
+    return (is_from_opener || contains(other->heirs, c->pid)) &&
+           process_started_since(c->pid, other->opened);
+}
+
+bool open_trace_excludes(const struct open_trace *t, uint32_t pid, size_t n_opens)
+{
+    if (t == NULL || t->next == t || t->opener == 0)
+        return false;
+    struct candidate c = {.pid = pid,
+                          .is_older = pid != t->opener && !process_started_since(pid, t->opened)};
+    if (!c.is_older && !contains(&t->closers, pid))
+        return false;
+    c.parent = process_parent_of(pid);
+    c.ticks = job_origin_now(0).ticks;
+    for (const struct open_trace *other = t->next; other != t && n_opens > 0; other = other->next)
+        n_opens -= accounts_for(other, &c);
+    return n_opens == 0;
+}
