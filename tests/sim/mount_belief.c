@@ -137,7 +137,9 @@ void process_take_fsync_result(struct process *p, struct file *f, int error)
 {
     if (error == 0 && f->is_stale)
         process_fail(p, "fsync confirms a lock that it has reported as lost");
-    if (error != ESTALE)
+    if (error == 0 && p->wait.is_released)
+        process_fail(p, "a descriptor from a wait directory confirms a released lock");
+    if (error != ESTALE || p->wait.is_released)
         return;
     if (!process_may_have_lost(p))
         process_fail(p, "fsync reports a lost lock without a cause");

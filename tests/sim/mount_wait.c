@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 
 #define REPEAT_NS   (10 * NS_PER_MS) /* A call that is repeated this soon keeps its deadline. */
 #define LATE_MS     1000u /* Without faults, the last attempt ends this soon after the deadline. */
@@ -96,6 +97,7 @@ static void on_opened(struct process *p, const struct answer *a)
         return;
     }
     p->files[0] = (struct file){.ino = p->source, .fi = a->fi, .path = p->path};
+    p->files[0].fi.lock_owner = process_files_name(p); /* The kernel sends it with read(2). */
     if (!process_may_be_moved(p, p->path))
         p->files[0].since_index = p->wait.since_index + 1;
     p->source = 0;
@@ -252,17 +254,80 @@ static void on_read(struct process *p, const struct answer *a)
         process_fail(p, "it reads %" PRIu64 ", which is not the token of its lock", token);
 }
 
+/* ---- The explicit release ------------------------------------------------------------------ */
+
+static void write_release(struct process *p);
+
+static void on_released(struct process *p, const struct answer *a)
+{
+    if (a->error != ESTALE)
+        process_expects(p, "release in a wait directory", a->error, NULL);
+    else if (!process_may_have_lost(p))
+        process_fail(p, "a release reports a lost lock without a cause");
+    if (a->error == 0 && p->files[0].is_stale)
+        process_fail(p, "the release of a lost lock succeeds");
+    if (a->error != 0) {
+        p->has_orphans = true;
+        p->orphaned_ns = mount_now_ns(p->mount);
+    }
+    if (p->flocked == UNLOCKED && strlen(p->wait.unwritten) <= 1 && a->error != EIO &&
+        a->error != EINTR) {
+        p->wait.is_released = true;
+        if (!p->has_orphans && !process_may_have_lost(p) && process_has_new_hold(p))
+            process_fail(p, "the cluster still has the lock after its release");
+    }
+    if (p->killed)
+        return;
+    if (a->error != 0 && a->error != ETIMEDOUT)
+        process_close_all(p);
+    else if (a->error == 0 && p->wait.unwritten[0] != '\0')
+        write_release(p);
+}
+
+static struct kernel_call *release_call(struct process *p)
+{
+    struct world *w = p->mount->site.world;
+    struct kernel_call *c = process_call(p, "release", on_released);
+    if (strlen(p->wait.unwritten) <= 1) /* The command needs no newline. */
+        p->flocked = UNLOCKED;
+    if (process_chance(p, 300))
+        world_call(w, world_below(w, 2 * NS_PER_MS), on_fault, p)->a = p->n_call;
+    return c;
+}
+
+static void write_release(struct process *p)
+{
+    char piece[sizeof "release\n"] = "";
+    size_t n = strlen(p->wait.unwritten);
+    if (process_chance(p, 500))
+        n = world_between(p->mount->site.world, 1, n);
+    memcpy(piece, p->wait.unwritten, n);
+    p->wait.unwritten += n;
+    call_write(release_call(p), p->files[0].ino, piece, 0, &p->files[0].fi);
+}
+
+static void release(struct process *p)
+{
+    p->wait.unwritten = process_chance(p, 600) ? "release\n" : "";
+    if (p->wait.unwritten[0] != '\0')
+        write_release(p);
+    else
+        call_flock(release_call(p), p->files[0].ino, &p->files[0].fi, LOCK_UN);
+}
+
 void process_act_wait(struct process *p, bool quiet)
 {
     const struct file *f = &p->files[0];
     uint64_t what = quiet ? 0 : world_below(p->mount->site.world, 100);
-    if (what < 35)
+    if (what < 25)
         process_close_all(p);
+    else if (what < 42)
+        release(p);
     else if (what < 55)
         call_read(process_call(p, "read the token of", on_read), f->ino, 4096, 0, &f->fi);
     else if (what < 70)
         call_write(process_call(p, "renew", on_used), f->ino, "renew\n", 0, &f->fi);
-    else if (what < 85)
+    else if (what < 85 || p->wait.is_released)
         process_fsync(p);
     else
         process_change_name(p);

@@ -127,6 +127,8 @@ struct call_record {
 /* An open in a wait directory, including its repetitions after signals. */
 struct wait_call {
     bool is_used;
+    const char *unwritten; /* The rest of a `release` that is written in pieces. */
+    bool is_released;      /* A release has returned, with or without its confirmation. */
     char directory[CALL_NAME_BYTES];
     uint64_t ms;
     uint32_t limit;       /* The slots of a semaphore, or 0. */
