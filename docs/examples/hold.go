@@ -6,7 +6,8 @@ import (
 	"os"
 )
 
-func withLock(name string, work func(token uint64) error) error {
+// The error wraps syscall.EAGAIN if the lock stays busy, and syscall.ETIMEDOUT in an outage.
+func withLock(name string, work func(token uint64, check func() error) error) error {
 	lock, err := os.OpenFile("/locks/.wait=30s/"+name, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -16,5 +17,5 @@ func withLock(name string, work func(token uint64) error) error {
 	if _, err := fmt.Fscan(lock, &token); err != nil {
 		return err
 	}
-	return work(token)
+	return work(token, lock.Sync)
 }

@@ -1,6 +1,6 @@
 // Hold a lock while the work runs. Mount with lost=TERM,grace=5s,lost_scope=renewed to stop it after a loss.
 import { once } from "node:events";
-import { close, readFile } from "node:fs";
+import { close, fsync, readFile } from "node:fs";
 import { promisify } from "node:util";
 import { Worker } from "node:worker_threads";
 
@@ -9,6 +9,7 @@ const opener = `const { parentPort: port } = require("node:worker_threads");
   port.on("message", (path) => port.postMessage(require("node:fs").openSync(path, "r+")));`;
 const idle = [];
 
+// The error's code is EAGAIN if the lock stays busy, and ETIMEDOUT in an outage.
 export async function withLock(name, work) {
   const worker = idle.pop() ?? new Worker(opener, { eval: true, trackUnmanagedFds: false });
   worker.ref();
@@ -17,7 +18,7 @@ export async function withLock(name, work) {
   worker.unref();
   idle.push(worker);
   try {
-    return await work(BigInt(await promisify(readFile)(lock, "utf8")));
+    return await work(BigInt(await promisify(readFile)(lock, "utf8")), () => promisify(fsync)(lock));
   } finally {
     await promisify(close)(lock);
   }

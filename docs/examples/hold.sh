@@ -1,5 +1,7 @@
 #!/bin/sh
 # Hold a lock while the work runs. Mount with lost=TERM,grace=5s,lost_scope=renewed to stop it after a loss.
-{
-    read -r token <&9 && ./work "$token"
-} 9<>/locks/.wait=30s/job
+exec 9<>/locks/.wait=30s/job || exit
+read -r token <&9 && ./work "$token"   # In ./work, "echo renew >&9" fails after a loss.
+status=$?
+echo release >&9                       # Otherwise a background process of ./work keeps the lock.
+exit "$status"

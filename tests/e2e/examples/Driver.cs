@@ -3,10 +3,12 @@
 #:property PublishAot=false
 #:property UseAppHost=false
 
-void Work(ulong token)
+void Work(ulong token, Action check)
 {
+    check();
     Console.WriteLine($"begin {token}");
     var order = File.ReadAllText("control");
+    for (; order == "l"; Thread.Sleep(10)) check();
     if (order == "f") throw new InvalidOperationException("the work failed");
     if (order == "c") Thread.CurrentThread.Interrupt();
     Thread.Sleep(1);
@@ -21,7 +23,7 @@ var threads = Enumerable.Range(0, int.Parse(args[0])).Select(_ => new Thread(() 
     }
     catch (Exception error)
     {
-        Console.WriteLine($"error {error.Message}");
+        Console.WriteLine($"error {System.Runtime.InteropServices.Marshal.GetPInvokeErrorMessage(error.HResult)}");
     }
 })).ToList();
 threads.ForEach(thread => thread.Start());

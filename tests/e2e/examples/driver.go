@@ -12,7 +12,10 @@ import (
 	"time"
 )
 
-func work(token uint64) error {
+func work(token uint64, check func() error) error {
+	if err := check(); err != nil {
+		return err
+	}
 	fmt.Println("begin", token)
 	order, err := os.ReadFile("control")
 	time.Sleep(time.Millisecond)
@@ -20,6 +23,10 @@ func work(token uint64) error {
 	switch string(order) {
 	case "c":
 		runtime.Goexit()
+	case "l":
+		for ; err == nil; err = check() {
+			time.Sleep(10 * time.Millisecond)
+		}
 	case "f":
 		return errors.New("the work failed")
 	}

@@ -2,13 +2,18 @@
 mod hold;
 use std::{env, fs, io, thread, time::Duration};
 
-fn work(token: &str) -> io::Result<()> {
+fn work(token: &str, lock: &fs::File) -> io::Result<()> {
+    lock.sync_all()?;
     println!("begin {token}");
     let order = fs::read_to_string("control")?;
     thread::sleep(Duration::from_millis(1));
     println!("end {token}");
     match order.as_str() {
         "c" => panic!("the thread unwinds"),
+        "l" => loop {
+            lock.sync_all()?;
+            thread::sleep(Duration::from_millis(10));
+        },
         "f" => Err(io::ErrorKind::Other.into()),
         _ => Ok(()),
     }

@@ -3,7 +3,7 @@
 rounds=$(seq "$2")
 for _ in $(seq "$1"); do
     for _ in $rounds; do
-        . "${0%/*}/hold.sh" || echo error
+        (. "${0%/*}/hold.sh") || echo error
     done &
 done
 wait

@@ -1,9 +1,11 @@
 """The checks that each example of example_table.py must pass."""
 import contextlib
 import os
+import re
 import signal
 import subprocess
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -12,7 +14,7 @@ import example_lines
 import example_table
 import languages
 from cluster import Failed, Skip, check, equal, wait_for
-from example_table import CLIENT, ELECTION, ITEMS, LOST_OPTIONS, SCRIPT, SERVICE
+from example_table import CLIENT, ELECTION, FORKS, ITEMS, LOST_OPTIONS, SCRIPT, SERVICE, TIMEOUTS
 from example_trial import LIMIT_S, Trial
 from gateway import Gateway
 
@@ -42,15 +44,22 @@ def second_user_works_only_after_the_release(trial):
     works_only_after_a_busy_lock_is_released(trial, SECOND_USER)
 
 
+def check_cause(trial: Trial, pattern: str) -> None:
+    if trial.example.kind == SERVICE:
+        check(re.search(pattern, trial.lines("error")[0]), f"the error does not match {pattern!r}")
+
+
 def fails_if_the_lock_stays_busy(trial):
     with trial.busy():
         trial.start(wait="100ms")
         trial.check_refused()
+    check_cause(trial, "EAGAIN|unavailable")
 
 
 def fails_without_a_quorum(trial):
     trial.start(variant="-outage")
     trial.check_refused()
+    check_cause(trial, "ETIMEDOUT|timed out")
 
 
 def fails_without_a_mount(trial):
@@ -126,6 +135,88 @@ def lost_lock_stops_the_work(trial):
     trial.wait_free()
 
 
+def work_can_detect_a_loss(trial: Trial) -> None:
+    trial.start()
+    trial.wait_working()
+    trial.finish(b"l")
+    time.sleep(OBSERVE_S)
+    check(not trial.has_returned(), "the check failed while the lock was held")
+    trial.cluster.cli("break", trial.lock, "--token", trial.report()["token"])
+    check(not trial.succeeds(), "the example hides the loss")
+
+
+def fork_that_outlives_the_block_does_not_keep_the_lock(trial: Trial) -> None:
+    trial.start(trial.example.main_thread_command)
+    trial.wait_working()
+    trial.finish(b"o")
+    check(trial.succeeds(), "the example failed")
+    trial.wait_free()
+    trial.process.kill()
+    trial.process.wait(LIMIT_S)
+    os.killpg(trial.process.pid, signal.SIGKILL)  # Fails unless the child still exists.
+
+
+def child_that_exits_through_the_block_does_not_release(trial: Trial) -> None:
+    trial.start(trial.example.main_thread_command)
+    trial.wait_working()
+    trial.set_pausing(True)
+    trial.finish(b"e")
+    wait_for("the child to exit", LIMIT_S, lambda: trial.starts() == 2 or trial.has_returned())
+    equal(trial.lines("begin"), [trial.report().get("token")] * 2, "the tokens before and after the child")
+    trial.wait_working()
+    trial.finish()
+    check(trial.succeeds(), "the example failed")
+    trial.wait_free()
+
+
+def timeout_that_races_the_grant_leaks_no_lock(trial: Trial) -> None:
+    """The delays aim the grant at the driver's timeout.  A correct example passes with any timing."""
+    trial.start([*trial.example.driver, "timeout"], pauses=False)
+    for calls, delay_s in enumerate((None, 0.98, 0.99, 0.995, 1, 1.005, 1.01), 1):
+        with trial.busy():
+            trial.send_line()
+            if delay_s:
+                time.sleep(delay_s)
+            else:
+                trial.wait_line("timeout")
+        wait_for("the call to return", LIMIT_S, lambda: len(trial.lines("returned")) == calls)
+        check(delay_s or not trial.starts(), "the work started after its timeout")
+        wait_for("the release", LIMIT_S, lambda: not trial.is_held(), 0.1)
+    equal(trial.process.poll(), None, "the exit status of the service")
+
+
+def check_interrupted_wait(trial: Trial, command: list[str], interrupt: Callable[[], None]) -> None:
+    with trial.busy():
+        trial.start(command)
+        trial.wait_queued()
+        interrupt()
+        time.sleep(OBSERVE_S)
+        equal(trial.starts(), 0, "starts of the work without the lock")
+    wait_for("the wait to finish", LIMIT_S, lambda: trial.starts() or trial.has_returned())
+    if trial.example.utilities == "busybox" and not trial.starts():  # The guide says that this shell gives up.
+        trial.check_refused()
+    else:
+        trial.wait_working()
+        trial.finish()
+        check(trial.succeeds(), "the example failed")
+    trial.wait_free()
+
+
+def wait_survives_a_stop_and_continue(trial: Trial) -> None:
+    def stop_and_continue() -> None:
+        trial.process.send_signal(signal.SIGSTOP)
+        wait_for("all threads to stop", LIMIT_S,
+                 lambda: os.waitid(os.P_PID, trial.process.pid, os.WSTOPPED | os.WNOHANG))
+        trial.process.send_signal(signal.SIGCONT)
+
+    check_interrupted_wait(trial, trial.example.main_thread_command, stop_and_continue)
+
+
+def wait_survives_an_exiting_child(trial: Trial) -> None:
+    command = ["sh", "-c", 'sleep 600 & echo "child $!"; exec env "$@"', "sh", *trial.example.main_thread_command]
+    check_interrupted_wait(trial, command, lambda: os.kill(int(trial.lines("child")[0]), signal.SIGKILL))
+
+
 def check_sequence(trial, count, pids):
     tokens = [int(token) for token in trial.lines("begin|end")]
     equal((len(set(tokens)), len(tokens), trial.lines("error")), (count, 2 * count, []), "tokens, lines and errors")
@@ -134,7 +225,7 @@ def check_sequence(trial, count, pids):
     for pid in pids:
         for descriptor in Path(f"/proc/{pid}/fd").iterdir():
             with contextlib.suppress(FileNotFoundError):
-                check(".wait=" not in os.readlink(descriptor), f"{descriptor} has leaked")
+                check(not re.search(r"/job( \(deleted\))?$", os.readlink(descriptor)), f"{descriptor} has leaked")
 
 
 def concurrent_tasks_neither_overlap_nor_leak(trial):
@@ -196,6 +287,17 @@ def follower_sees_only_the_current_leader(trial):
     equal(leader(), None, "the leader after a crash")
 
 
+def restart_loop_campaigns_again_after_a_loss(trial: Trial) -> None:
+    loop = example_table.redirect(example_table.only(example_table.blocks(ELECTION), "while :"))
+    trial.start([*trial.example.command[:-1], "-c", loop], variant="-lost")
+    trial.wait_working()
+    trial.set_pausing(True)
+    trial.cluster.cli("break", trial.lock, "--token", trial.report()["token"])
+    wait_for("the next leader", LIMIT_S, lambda: trial.starts() == 2 or trial.has_returned(), 0.1)
+    equal((trial.process.poll(), trial.is_working(), trial.is_held()), (None, False, True),
+          "the exit status of the loop, the former leader runs, and the lock is held")
+
+
 def every(_example):
     return True
 
@@ -203,16 +305,25 @@ def every(_example):
 # Each check, and the examples that it applies to.
 COLUMNS = {
     concurrent_tasks_neither_overlap_nor_leak: lambda example: example.driver,
+    timeout_that_races_the_grant_leaks_no_lock: lambda example: example.name in TIMEOUTS,
+    restart_loop_campaigns_again_after_a_loss: lambda example: example.lock == "leader",
     lost_lock_stops_the_work: every,
     works_only_after_a_busy_lock_is_released: every,
     second_user_works_only_after_the_release: every,
-    fails_if_the_lock_stays_busy: lambda example: "/.wait=30s/" in example.code or example.kind == CLIENT,
+    fails_if_the_lock_stays_busy: lambda example: ("/.wait=30s/" in example.code
+                                                   or example.kind in (SERVICE, CLIENT)),
     fails_without_a_quorum: every,
     fails_without_a_mount: every,
     failed_work_ends_the_lock: lambda example: example.kind != ITEMS,
     cancellation_ends_the_lock_after_the_work: every,
     sigterm_ends_the_lock_after_the_work: every,
     sigkill_ends_the_lock_after_the_work: every,
+    work_can_detect_a_loss: lambda example: example.is_hold,
+    wait_survives_a_stop_and_continue: lambda example: example.is_hold,
+    wait_survives_an_exiting_child: lambda example: example.is_hold,
+    fork_that_outlives_the_block_does_not_keep_the_lock: lambda example: (
+        example.name in FORKS or (example.is_hold and example.kind == SCRIPT)),
+    child_that_exits_through_the_block_does_not_release: lambda example: example.name in FORKS,
     waits_leave_the_thread_pool_free: lambda example: example.name == "hold.mjs",
     canceled_future_holds_the_lock_until_its_work_returns: lambda example: example.name == "Hold.java",
     future_canceled_in_the_queue_skips_its_work: lambda example: example.name == "Hold.java",

@@ -2,17 +2,22 @@
 
 example_lines.py and example_clients.py add rows, and example_checks.py has the table's columns.
 
-Only an example's paths are changed: it reaches the mount and the wait directory through the symbolic links `locks` and
-`wait` in its working directory.  There are four kinds of examples:
+Only an example's paths and time limit are changed: it reaches the mount and the wait directory through the symbolic
+links `locks` and `wait` in its working directory.  There are four kinds of examples:
 
 - A SERVICE is a function.  Its driver in tests/e2e/examples takes the arguments TASKS and ROUNDS, and calls it ROUNDS
   times in each concurrent task.  The driver prints "error" for a failed call and "idle" at the end, and keeps running.
+  With the argument "main", a driver of MAIN_THREAD makes one call in the thread that receives signals.  With "timeout",
+  a driver of TIMEOUTS makes a call for each line of input, prints "timeout" if it cancels the call after one second,
+  and then prints "returned".
 - A SCRIPT runs ./work and exits.
 - A CLIENT program works once under a lock of a client library, and exits.
 - An ITEMS program processes the lines of its standard input under a lease.
 
 The work of the first three prints "begin TOKEN", reads an order from the FIFO `control`, and prints "end TOKEN".  The
-order "f" makes it fail, "c" cancels it, and "x" is a fatal error.  Without an order, it succeeds.
+order "f" makes it fail, "c" cancels it, and "x" is a fatal error.  Without an order, it succeeds.  The work of
+docs/examples/hold.* has more orders: "l" checks the lock until it is lost, "o" forks a child that outlives the block,
+and "e" forks a child that exits through the block, and then begins again.
 """
 import re
 import shutil
@@ -33,6 +38,9 @@ GUIDE, ELECTION, EXISTING = (f"docs/guides/{name}.md" for name in
 SERVICE, SCRIPT, CLIENT, ITEMS = "service", "script", "client", "items"
 EVERY_EVENT = ("failure", "SIGINT", "SIGTERM", "SIGKILL")
 FAST_LANGUAGES = ("c", "sh", "py", "mjs", "pl")
+MAIN_THREAD = ("hold.pl", "hold.py", "hold.rb")
+FORKS = (*MAIN_THREAD, "hold.c", "hold.php")
+TIMEOUTS = (*FORKS, "Hold.java")  # The other runtimes cannot interrupt a call that waits.
 LOST_OPTIONS = "lost=TERM,grace=5s,lost_scope=renewed"
 
 
@@ -63,6 +71,15 @@ class Example:
     @property
     def uses_files(self):
         return self.kind != CLIENT and not re.search("holdfast (run|acquire) ", self.code)
+
+    @property
+    def main_thread_command(self) -> list[str]:
+        return [*self.driver, "main"] if self.name in MAIN_THREAD else self.command
+
+    @property
+    def is_hold(self) -> bool:
+        """Whether this is docs/examples/hold.*, possibly under another shell."""
+        return bool(self.driver) or self.name.endswith(("hold.sh", "hold-bash"))
 
     def build(self, directory):
         directory.mkdir()
@@ -99,6 +116,7 @@ def build_client(source):
 
 
 def redirect(code):
+    code = code.replace("Timeout.timeout(30,", 'Timeout.timeout(Integer(ENV["WAIT_S"]),')
     code = re.sub(r"/locks/\.wait=(30s|forever)/", "wait/", code).replace("/locks/.holdfast", "mount/.holdfast")
     return re.sub(r"(?<![\w.])/lock(s|files)/", "locks/", code)
 
@@ -141,7 +159,7 @@ def examples_with_gnu_utilities():
     yield Example("hold-bash", SCRIPT, only(blocks(GUIDE), "9<>"), shell="bash")
     yield Example("readme-wait-bash", SCRIPT, only(readme, ".wait="), shell="bash")
     for shell in "sh", "bash":
-        yield Example(f"election-{shell}", SCRIPT, only(blocks(ELECTION), ".wait="), shell=shell, lock="leader")
+        yield Example(f"election-{shell}", SCRIPT, blocks(ELECTION)[0], shell=shell, lock="leader")
         yield Example(f"steps-{shell}", SCRIPT, only(blocks(GUIDE), "trap "), shell=shell, waits=False,
                       lock="deploy", expires=("SIGKILL",), notices_loss=True)
         yield Example(f"trap-{shell}", SCRIPT, program_line("shell script") + "\n./work\n", shell=shell,
