@@ -6,7 +6,9 @@
  *
  * - It is accepted, if nothing can have changed it.
  * - It is withdrawn, if it is on another file, and the lock is requested again.
- * - Otherwise a query decides.  If that finds the grant, a second request confirms it. */
+ * - Otherwise a query decides.  If that finds the grant, a second request confirms it.
+ *
+ * An open in a wait directory needs the lock of its name, so it never keeps a renamed file. */
 #include "fs/flock/request_internal.h"
 
 #include "fs/cluster/cluster_rpc.h"
@@ -89,8 +91,26 @@ static bool may_have_moved(const struct lock_request *r, uint64_t file_id)
         return false;
     if (l->ranges.n > 0)
         return r->began_idle || r->by_name;
+    if (handle_is_wait(r->handle))
+        return r->has_waited && file_id != 0;
     return r->began_idle && r->want.sleep && file_id != 0 &&
            (r->handle->inode->file_id != 0 || is_shared(r));
+}
+
+/* Return true if an open in a wait directory was bound to a file by an earlier grant, which ended
+ * before the reply.  The request has addressed that file since, although it may have left the name. */
+static bool is_bound_by_ended_grant(const struct lock_request *r, uint64_t token)
+{
+    return handle_is_wait(r->handle) && r->handle->inode->file_id != 0 &&
+           token != r->lock_owner->token;
+}
+
+/* Return true if the grant of an open in a wait directory has followed its file back to the name.
+ * It would leave again when the file is replaced, unlike a new grant of the file's only name. */
+static bool has_returned_with_file(const struct lock_request *r, const Hf__Node *node)
+{
+    return handle_is_wait(r->handle) && r->handle->inode->file_id == 0 && node->n_holds > 0 &&
+           node->holds[0]->follows && node->file != NULL && node->file->n_links == 1;
 }
 
 /* ---- Withdrawal ---- */
@@ -110,6 +130,13 @@ static void withdraw(struct lock_request *r, uint64_t token)
         lock_request_fail(r, ETIMEDOUT);
     else
         flock_release_owner(r->lock_owner);
+}
+
+/* Give up a grant, and make fs/wait/opening.c request the name again through a new handle. */
+static void reopen(struct lock_request *r, uint64_t token)
+{
+    cluster_release(lock_request_fs(r), r->lock_owner->path, token);
+    lock_request_fail(r, ESTALE);
 }
 
 /* ---- The query ---- */
@@ -154,13 +181,16 @@ static void take_shown(struct lock_request *r, const Hf__Node *node, uint64_t to
 {
     struct lock_owner *l = r->lock_owner;
     uint64_t file_id = node->file != NULL && !l->by_path ? node->file->id : 0;
-    if (node->n_holds > 0 ? is_elsewhere(r, file_id) : l->ranges.n == 0) {
+    bool is_absent = node->n_holds > 0 ? is_elsewhere(r, file_id) : l->ranges.n == 0;
+    if (is_absent || has_returned_with_file(r, node)) {
         withdraw(r, token);
         return;
     }
     if (!shows_grant(node, token)) /* It is elsewhere, has ended, or is part of a later grant. */
         cluster_release(lock_request_fs(r), l->path, token);
     if (node->n_holds > 0) {
+        if (handle_is_wait(r->handle) && r->handle->inode->file_id == 0)
+            l->token = node->holds[0]->token; /* For is_bound_by_ended_grant(). */
         lock_owner_granted_on(l, file_id);
         bind_inode_to_file(lock_request_fs(r), r->handle->inode, file_id);
     }
@@ -250,7 +280,9 @@ bool lock_request_doubts_grant(struct lock_request *r, const Hf__Result *result)
     /* The cluster repeats a result as long as the owner has any part of the range. */
     r->is_doubted |= result->repeated_ && !is_converting(r);
     r->is_doubted |= result->file_id != 0 && inode_outdates(r->handle->inode, result->index);
-    if (is_elsewhere(r, result->file_id) && was_bound_in_queue(r))
+    if (is_bound_by_ended_grant(r, result->token))
+        reopen(r, result->token);
+    else if (is_elsewhere(r, result->file_id) && was_bound_in_queue(r))
         query_place(r, result->token, false, on_name_shown);
     else if (is_elsewhere(r, result->file_id))
         withdraw(r, result->token);

@@ -66,6 +66,7 @@ struct lock_request {
     bool has_downgraded; /* That grant has made an exclusive range shared, which is final. */
     bool by_name;    /* The last command addressed a name; the result identifies the locked file. */
     bool began_idle; /* The owner held nothing when the last command or query was sent. */
+    bool has_waited; /* The cluster queued the last command before it granted the lock. */
     bool is_doubted; /* Another command may have moved or reduced that command's grant. */
     uint64_t doubted_token;   /* The token of a grant that grant_check.c is checking, or 0. */
     uint64_t queried_file_id; /* The file that its query addressed; 0 for a name. */

@@ -174,6 +174,8 @@ struct client_result {
     bool may_have_run;
     /* The session has ended before its deadline, as when the cluster was restored from a backup. */
     bool ended_early;
+    /* The command was queued for its lock.  If result.repeated_ is set, false means unknown. */
+    bool has_waited;
     const char *text;         /* The cluster's error message, or "". Valid during the callback. */
     const Hf__Result *result; /* Valid during the callback. Its code is an enum lock_code. */
     /* Local CLOCK_BOOTTIME until which the lock is safe to use, converted from result.deadline_ns;

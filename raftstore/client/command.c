@@ -253,6 +253,7 @@ void command_finish_with(
                                 .result = r,
                                 .sent_boot_ns = k->sent_boot_ns,
                                 .may_have_run = command_may_have_run(k),
+                                .has_waited = k->has_waited,
                                 .ended_early = c->session.ending_id != 0 && c->session.ends_early};
     if (r != NULL && r->deadline_ns != 0) {
         struct deadline_pair own = {k->sent_boot_ns, r->stamp_ns};

@@ -26,6 +26,7 @@ static void on_queued(struct client *c, struct command *k)
     bool first = k->state != COMMAND_QUEUED;
     count_response(c, k);
     commands_set_state(c, k, COMMAND_QUEUED);
+    k->has_waited = true;
     k->n_tries = 0;
     k->polling = false;
     command_set_timer(c, k, client_after_ms(c, QUEUED_POLL_MS + random_below(&c->random, 5000)));
@@ -141,6 +142,7 @@ void commands_on_event(struct client *c, const Hf__Event *e)
     HASH_FIND(hh_seq, c->commands.by_seq, &e->seq, sizeof e->seq, k);
     if (k == NULL || k->state == COMMAND_ANSWERED)
         return;
+    k->has_waited = true;
     /* A grant of several paths has one event per path, so resend the command to fetch the complete
      * result from the cluster's cache. */
     if (granted && k->many) {

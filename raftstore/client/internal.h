@@ -363,6 +363,7 @@ struct command {
     uint64_t order_key;     /* Commands with equal keys are sent in order; 0 = unordered. */
     bool undo;              /* Releases a hold that was granted after its caller gave up. */
     Hf__Grant event_grant;  /* From the event that reported the grant to this waiting command. */
+    bool has_waited;        /* The cluster has reported that it queued the command. */
     bool resubmitted;       /* An attempt with an earlier sequence number may have been granted. */
     uint64_t token_before;  /* Highest fencing token seen before the first send. */
     uint64_t deadline_ns;   /* When the command times out, in boot time; UINT64_MAX = never. */
