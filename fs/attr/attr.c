@@ -325,6 +325,7 @@ int attr_entry(struct fs *fs,
     attr_update_file(fs, inode, node);
     if (hold != NULL && hold->kind == LOCK_KIND_DIRECTORY && inode->kind == INODE_HOLD)
         inode_set_provisional_dir(&fs->inodes, inode);
+    name_lock_move_private(fs, inode);
     name_lock_share_number(fs, inode);
     inode->former_file_id = name_lock_former_file(fs, node);
     inode->is_looked_up = node->n_holds < LOCK_LIST_MAX;

@@ -106,6 +106,21 @@ void name_lock_forget_name(const struct fs *fs, const struct inode *inode)
         referent_apply(h, ON_NARROW);
 }
 
+void name_lock_move_private(struct fs *fs, const struct inode *file)
+{
+    FOREACH_OWNER(l, file->file_id != 0 ? lock_file_of(fs, file) : NULL) {
+        struct inode *i = l->handle->inode;
+        /* An open that has not returned keeps its name, which it may have to request again. */
+        if (!handle_is_wait(l->handle) || l->handle->wait.unique != 0)
+            continue;
+        if (i->file_id != file->file_id ||
+            target_same_name(target_of_inode(i), target_of_inode(file)))
+            continue;
+        i->had_links |= file->had_links;
+        inode_found(&fs->inodes, i, file->parent, file->path);
+    }
+}
+
 uint32_t name_lock_follow_flag(const struct fs *fs,
                                const struct target *name,
                                uint64_t file_id,
@@ -218,7 +233,14 @@ void name_lock_share_number(const struct fs *fs, struct inode *inode)
     bool is_own_lease = inode->kind == INODE_HOLD && leases_find(&fs->leases, inode->id) != NULL;
     if (inode->type != S_IFREG || is_own_lease || (inode->n_open > 0 && inode->pinned != 0))
         return;
-    struct target target = target_of_inode(inode);
-    const struct lock_owner *l = active_owner(fs, &target, true);
-    inode_pin_number(inode, l != NULL ? l->handle->inode->pinned : 0);
+    uint64_t number = 0;
+    FOREACH_OWNER(l, lock_file_of(fs, inode)) {
+        /* No descriptor shows the number of a private inode. */
+        if (handle_is_wait(l->handle) || (!lock_owner_holds(l) && TAILQ_EMPTY(&l->requests)))
+            continue;
+        number = l->handle->inode->pinned;
+        if (lock_owner_holds(l))
+            break;
+    }
+    inode_pin_number(inode, number);
 }

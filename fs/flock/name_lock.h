@@ -36,6 +36,10 @@ void name_lock_bind_new_name(struct fs *fs,
  * hard link: after the file's removal, they would lock a name that they have not opened. */
 void name_lock_forget_name(const struct fs *fs, const struct inode *inode);
 
+/* Record the current name of `file` in the private inodes of the wait descriptors that have locked it.
+ * No lookup reaches those inodes, but a lost lock must fence the last known name of its file. */
+void name_lock_move_private(struct fs *fs, const struct inode *file);
+
 /* Return LOCK_F_FOLLOW if this mount can find its locks on `name` under any other name of the file
  * `file_id`, and otherwise 0.
  * @absent_owners: receives the owners whose locks the cluster must check; may be NULL. */

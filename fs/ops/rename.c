@@ -154,6 +154,8 @@ static void on_file_renamed(struct file_change *c, int error)
     if (name != NULL && error == 0 && c->file_id != 0)
         lock_owners_bind(fs, &c->target,
                          &(struct target){c->to.path, c->to.parent_id, c->file_id, false});
+    if (error == 0 && c->inode != NULL)
+        name_lock_move_private(fs, c->inode);
     if (error == ETIMEDOUT)
         lock_lost_by_rename(fs, &c->target);
     if (name != NULL) {
