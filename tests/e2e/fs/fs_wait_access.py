@@ -87,7 +87,7 @@ def test_user_without_write_permission_cannot_queue_behind_a_private_lock():
     with racing() as race:
         a, b = race.hosts()
         in_child(lambda: (os.umask(0o77), b.create("job")))
-        assert not is_allowed(start_open(a))
+        assert not is_allowed(start_open(a)) and not is_allowed(start_open(b))
 
 
 def test_chmod_on_another_host_applies_to_a_cached_name():

@@ -1,4 +1,5 @@
 """A descriptor from a wait directory owns its lock, returns the token, stores nothing and reports a loss."""
+import itertools
 import os
 import select
 import subprocess
@@ -42,7 +43,7 @@ def test_only_the_last_close_releases():
             a.read("job")
             a.close(fd)
             race.settle()
-            assert probe(b, "job") == "EAGAIN"
+            assert probe(a, "job") == probe(b, "job") == "EAGAIN"
         b.wait_free("job")
         assert b.names() == []
 
@@ -66,7 +67,7 @@ def test_truncation_changes_no_stored_file():
             fd = take(a, "job", flags=flags)
             os.ftruncate(fd, 0)
             os.write(fd, b"renew\n")
-            assert attempt(b.flock, "job") == "EAGAIN"
+            assert attempt(a.flock, "job") == attempt(b.flock, "job") == "EAGAIN"
             a.close(fd)
         os.truncate(a.path(wait_name("job")), 0)
         b.wait_free("job")
@@ -75,17 +76,18 @@ def test_truncation_changes_no_stored_file():
 
 def test_broken_lock_is_reported_by_read_fsync_renew_and_poll():
     with racing() as race:
-        for form in "0", "0,shared", "0,limit=1":
-            a, b = race.hosts()
+        for form, side in itertools.product(("0", "0,shared", "0,limit=1"), (0, 1)):
+            a, b = hosts = race.hosts()
             fd, other = take(a, "job", form), take(a, "other", form)
             assert checks_of(fd) == ["ok"] * 3 and poll(fd) == 0
             race.break_lock(b, "job")
             assert poll(fd, seconds=60) & select.POLLERR
-            successor = take(a, "job", form)
+            successor = take(hosts[side], "job", form)
             assert checks_of(fd) == ["ESTALE"] * 3
             a.close(fd)
             race.settle()
-            assert checks_of(other) == checks_of(successor) == ["ok"] * 3 and probe(b, "job") == "EAGAIN"
+            assert checks_of(other) == checks_of(successor) == ["ok"] * 3
+            assert probe(a, "job") == probe(b, "job") == "EAGAIN"
 
 
 def test_expired_session_is_reported_before_the_next_grant():
@@ -128,7 +130,8 @@ def test_loss_signals_an_orphan_and_spares_the_shared_holder_of_another_open():
             job.wait_exited("holder")
             job.wait_exited("orphan")
             time.sleep(WINDOW_S)
-            assert not reader.is_signaled("reader") and probe(job.other, "job") == "EAGAIN"
+            assert not reader.is_signaled("reader")
+            assert probe(job.host, "job") == probe(job.other, "job") == "EAGAIN"
 
 
 def test_partitioned_job_exits_before_the_next_grant():
@@ -143,7 +146,7 @@ def test_partitioned_job_exits_before_the_next_grant():
 def test_close_is_not_a_loss():
     with racing("lost=TERM", "") as race, Job(race, job_opens() + "os.close(fd); stay('holder')") as job:
         job.pid("holder")
-        take(job.other, "job")
+        assert probe(job.host, "job", "forever") == probe(job.other, "job", "forever") == "ok"
         race.settle()
         time.sleep(WINDOW_S)
         assert not job.is_signaled("holder") and not job.n_losses("job")

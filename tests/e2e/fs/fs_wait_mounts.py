@@ -15,7 +15,7 @@ from races import attempt, check_all, racing
 from stopping_jobs import crash, status_of, upgrade
 from two_hosts import LIMITS, wait_level
 from users_mount import UsersMount
-from wait_dirs import Contended, n_waiters, new_hosts, probe, queue, take, wait_name
+from wait_dirs import Contended, n_waiters, new_hosts, pairs, probe, queue, take, wait_name
 
 # seconds: 15
 OPTIONS = None
@@ -28,17 +28,20 @@ def check_survival(a, b, restart=crash):
     locks = Contended("here", a, a, b, a), Contended("there", b, a, b)
     take(a, "shared", "0,shared")
     slots = [take(a, "pool", "0,limit=2") for _ in range(2)]
-    waiter = queue(a, "pool", "10m,limit=2")
+    waiters = [queue(host, "pool", "10m,limit=2") for host in (a, b)]
     restart(a.mount)
     for lock in locks:
         lock.finish()
-    assert (probe(b, "shared"), probe(b, "shared", "0,shared")) == ("EAGAIN", "ok")
-    assert not waiter.done()
-    a.close(slots[0])
-    os.fsync(waiter.result(60))
-    assert probe(b, "pool", "0,limit=2") == "EAGAIN"
-    for fd in list(a.fds):
-        a.close(fd)
+    for slot, waiter in zip(slots, waiters):
+        assert not waiter.done()
+        a.close(slot)
+        os.fsync(waiter.result(60))
+    for host in a, b:
+        assert (probe(host, "shared"), probe(host, "shared", "0,shared")) == ("EAGAIN", "ok")
+        assert probe(host, "pool", "0,limit=2") == "EAGAIN"
+    for host in a, b:
+        for fd in list(host.fds):
+            host.close(fd)
     wait_for(lambda: b.names() == [])
 
 
@@ -81,7 +84,7 @@ def test_grant_in_flight_survives_a_crash():
             a.mount.kill_daemon()
             race.gate.release()
             fd = thread.returned()
-            assert probe(b, "job") == "EAGAIN"
+            assert probe(a, "job") == probe(b, "job") == "EAGAIN"
             a.close(fd)
             b.wait_free("job")
 
@@ -92,24 +95,24 @@ def test_restarts_keep_the_deadline():
         return waiter.done()
 
     with racing() as race:
-        a, b = race.hosts()
-        take(b, "job")
-        began = time.monotonic()
-        waiter = in_background(probe, a, "job", "2s")
-        wait_for("the deadline", 60, has_returned, 0.5)
-        assert waiter.result() == "EAGAIN" and time.monotonic() - began >= 2, waiter.result()
+        for a, b in pairs(race):
+            take(b, "job")
+            began = time.monotonic()
+            waiter = in_background(probe, a, "job", "2s")
+            wait_for("the deadline", 60, has_returned, 0.5)
+            assert waiter.result() == "EAGAIN" and time.monotonic() - began >= 2, waiter.result()
 
 
 def test_deadline_that_passes_during_a_restart_gives_eagain():
     with racing() as race:
-        a, b = race.hosts()
-        take(b, "job")
-        waiter = in_background(probe, a, "job", "2s")
-        wait_for(lambda: waiter.done() or n_waiters(b, "job"))
-        os.kill(a.mount.daemon(), signal.SIGSTOP)
-        time.sleep(2)
-        crash(a.mount)
-        assert waiter.result(60) == "EAGAIN", waiter.result()
+        for a, b in pairs(race):
+            take(b, "job")
+            waiter = in_background(probe, a, "job", "2s")
+            wait_for(lambda: waiter.done() or n_waiters(b, "job"))
+            os.kill(a.mount.daemon(), signal.SIGSTOP)
+            time.sleep(2)
+            crash(a.mount)
+            assert waiter.result(60) == "EAGAIN", waiter.result()
 
 
 def test_read_only_mount_locks_nothing():

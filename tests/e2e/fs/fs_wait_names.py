@@ -6,7 +6,7 @@ import subprocess
 
 from cluster import wait_for
 from races import EXCL, attempt, check_all, racing
-from wait_dirs import Contended, probe, queue, take, take_by_flock, wait_name
+from wait_dirs import Contended, pairs, probe, queue, take, take_by_flock, wait_name
 
 # seconds: 8
 OPTIONS = None
@@ -73,7 +73,7 @@ def test_readers_and_backups_lock_nothing():
     with racing() as race:
         a, b = race.hosts()
         a.write("file", b"text")
-        lock = Contended("job", a, a)
+        lock = Contended("job", a, a, b)
         for command in "find .", "ls -laR", "grep -rc text .", "tar cf - . | tar t":
             # With cwd=, vfork would block the thread of the gate, which the lookup needs.
             output = subprocess.run(f"cd {a.path()} && {command}", shell=True, capture_output=True, timeout=60).stdout
@@ -101,26 +101,26 @@ def test_nowaitdirs_makes_the_names_ordinary():
 
 def test_directory_lease_makes_an_open_wait():
     with racing() as race:
-        a, b = race.hosts()
-        os.mkdir(b.path("job.lock"))
-        assert probe(a, "job.lock") == "EAGAIN"
-        waiter = queue(a, "job.lock")
-        os.rmdir(b.path("job.lock"))
-        os.fsync(waiter.result(60))
-        assert attempt(os.mkdir, b.path("job.lock")) == "EEXIST"
-        b.mkdir("ordinary")
-        assert probe(a, "ordinary") == "EISDIR"
+        for a, b in pairs(race):
+            os.mkdir(b.path("job.lock"))
+            assert probe(a, "job.lock") == "EAGAIN"
+            waiter = queue(a, "job.lock")
+            os.rmdir(b.path("job.lock"))
+            os.fsync(waiter.result(60))
+            assert attempt(os.mkdir, b.path("job.lock")) == "EEXIST"
+            b.mkdir("ordinary")
+            assert probe(a, "ordinary") == "EISDIR"
 
 
 def test_open_inside_a_directory_lease_behaves_like_flock():
     def check(options, name):
         with racing(options) as race:
-            for side in 0, 1:
+            for side, rival in itertools.product((0, 1), (0, 1)):
                 results = []
                 for call in take, take_by_flock:
                     hosts = race.hosts()
                     os.mkdir(hosts[0].path(name))
-                    results.append((attempt(call, hosts[side], name + "/job"), probe(hosts[1 - side], name + "/job")))
+                    results.append((attempt(call, hosts[side], name + "/job"), probe(hosts[rival], name + "/job")))
                 assert results[0] == results[1] and (not options or results[0] == ("ok", "EAGAIN")), (side, results)
 
     check_all(check, (("files", "new"), ("", "new.lock")))
@@ -133,13 +133,13 @@ def test_waiter_holds_its_name_after_a_rename_or_removal():
                "rename the directory": lambda host: host.rename("d", "moved"),
                "remove the directory": lambda host: shutil.rmtree(host.path("d"))}
 
-    def check(change, is_stored, side):
+    def check(change, is_stored, side, waiting_side):
         a, b = hosts = race.hosts()
         a.mkdir("d")
         if is_stored:
             a.write("d/job", b"text")
         fd = take(a, "d/job")
-        waiter = queue(a, "d/job")
+        waiter = queue(hosts[waiting_side], "d/job")
         attempt(changes[change], hosts[side])
         race.settle()
         if waiter.done() and not waiter.exception():
@@ -150,13 +150,13 @@ def test_waiter_holds_its_name_after_a_rename_or_removal():
             return
         assert not waiter.exception(60), waiter.exception()
         name = b.names()[0] + "/job"
-        assert probe(b, name) == "EAGAIN", "the waiter does not hold the name that it opened"
-        a.close(waiter.result())
+        assert probe(a, name) == probe(b, name) == "EAGAIN", "the waiter does not hold the name that it opened"
+        hosts[waiting_side].close(waiter.result())
         b.wait_free(name)
 
     for options in "", "files":
         with racing(options) as race:
-            check_all(check, itertools.product(changes, (False, True), (0, 1)))
+            check_all(check, itertools.product(changes, (False, True), (0, 1), (0, 1)))
 
 
 def test_open_follows_a_directory_that_another_host_has_replaced():
@@ -168,4 +168,4 @@ def test_open_follows_a_directory_that_another_host_has_replaced():
         os.rmdir(b.path("d"))
         assert probe(a, "d/job") == "ENOENT" and b.names() == []
         b.mkdir("d")
-        Contended("d/job", a, b).finish()
+        Contended("d/job", a, b, a).finish()

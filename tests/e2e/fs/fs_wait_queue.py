@@ -10,7 +10,7 @@ import time
 from cluster import wait_for
 from mountlib import Mount, Node, fails, is_blocked, program
 from races import EXCL, attempt, handled_signal, outcome, racing, run_concurrently, syscall
-from wait_dirs import Contended, n_waiters, new_hosts, probe, queue, take, take_by_flock, token_of, wait_name
+from wait_dirs import Contended, n_waiters, new_hosts, pairs, probe, queue, take, take_by_flock, token_of, wait_name
 
 # seconds: 20
 OPTIONS = None
@@ -32,34 +32,35 @@ def test_exclusive_lock_conflicts_with_every_kind_of_lock():
 
 def test_shared_holders_exclude_a_writer_until_the_last_closes():
     with racing() as race:
-        a, b = race.hosts()
-        readers = [take(a, "job", form + ",shared") for form in ("0", "10m", "forever")]
-        subprocess.run(["flock", "-sn", b.path("job"), "true"], check=True)
-        writer = queue(b, "job")
-        for fd in readers:
-            race.settle()
-            assert not writer.done()
-            a.close(fd)
-        fd = writer.result(60)
-        waiting = [queue(host, "job", "forever,shared") for host in (a, a, b)]
-        b.close(fd)
-        for reader in waiting:
-            os.fsync(reader.result(60))
+        for a, b in pairs(race):
+            readers = [take(a, "job", form + ",shared") for form in ("0", "10m", "forever")]
+            subprocess.run(["flock", "-sn", b.path("job"), "true"], check=True)
+            writer = queue(b, "job")
+            for fd in readers:
+                race.settle()
+                assert not writer.done()
+                a.close(fd)
+            fd = writer.result(60)
+            waiting = [queue(host, "job", "forever,shared") for host in (a, a, b)]
+            b.close(fd)
+            for reader in waiting:
+                os.fsync(reader.result(60))
 
 
 def test_limit_shares_a_semaphore_with_holdfast_run():
     with racing() as race:
-        a, b = race.hosts()
-        run = [program("holdfast"), "run", "--limit=2", "--ttl=10m", "--timeout=60s", "--wait=0", b.path("pool"), "--"]
-        take(a, "pool", "0,limit=2")
-        with subprocess.Popen([*run, "sh", "-c", "echo; cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as job:
-            assert job.stdout.readline()
-            assert [probe(a, "pool", form) for form in ("0,limit=2", "0")] == ["EAGAIN"] * 2
-            waiter = queue(a, "pool", "forever,limit=2")
-        fd = waiter.result(60)
-        assert subprocess.run([*run, "echo"], capture_output=True).stdout == b""
-        a.close(fd)
-        wait_for(lambda: subprocess.run([*run, "echo"], capture_output=True).stdout)
+        for a, b in pairs(race):
+            run = [program("holdfast"), "run", "--limit=2", "--ttl=10m", "--timeout=60s", "--wait=0", b.path("pool")]
+            take(b, "pool", "0,limit=2")
+            with subprocess.Popen([*run, "--", "sh", "-c", "echo; cat"], stdin=subprocess.PIPE,
+                                  stdout=subprocess.PIPE) as job:
+                assert job.stdout.readline()
+                assert [probe(a, "pool", form) for form in ("0,limit=2", "0")] == ["EAGAIN"] * 2
+                waiter = queue(a, "pool", "forever,limit=2")
+            fd = waiter.result(60)
+            assert subprocess.run([*run, "--", "echo"], capture_output=True).stdout == b""
+            a.close(fd)
+            wait_for(lambda: subprocess.run([*run, "--", "echo"], capture_output=True).stdout)
 
 
 def test_opens_and_flocks_are_granted_in_order_of_arrival():
@@ -88,12 +89,12 @@ def test_threads_exclude_each_other():
 
 def test_waiter_does_not_block_its_directory():
     with racing() as race:
-        a, _ = race.hosts()
-        lock = Contended("job", a, a)
-        assert probe(a, "other", "forever") == "ok"
-        a.create("lease")
-        a.unlink("lease")
-        lock.finish()
+        for a, b in pairs(race):
+            lock = Contended("job", b, a)
+            assert probe(a, "other", "forever") == "ok"
+            a.create("lease")
+            a.unlink("lease")
+            lock.finish()
 
 
 def test_report_and_history_match_those_of_flock():
@@ -146,15 +147,15 @@ def test_rate_counts_each_open_once():
 
 def test_busy_lock_fails_with_eagain_after_the_duration():
     with racing() as race:
-        a, b = race.hosts()
-        fd = take(b, "job")
-        for form, seconds in ("0", 0), ("1ms", 0.001), ("200ms,shared", 0.2), ("200ms,limit=2", 0.2), ("1s", 1):
-            began = time.monotonic()
-            assert probe(a, "job", form) == "EAGAIN" and time.monotonic() - began >= seconds, form
-            assert probe(a, "free-" + form, form) == "ok", form
-        wait_for(lambda: n_waiters(b, "job") == 0)
-        b.close(fd)
-        b.wait_free("job")
+        for a, b in pairs(race):
+            fd = take(b, "job")
+            for form, seconds in ("0", 0), ("1ms", 0.001), ("200ms,shared", 0.2), ("200ms,limit=2", 0.2), ("1s", 1):
+                began = time.monotonic()
+                assert probe(a, "job", form) == "EAGAIN" and time.monotonic() - began >= seconds, form
+                assert probe(a, "free-" + form, form) == "ok", form
+            wait_for(lambda: n_waiters(b, "job") == 0)
+            b.close(fd)
+            b.wait_free("job")
 
 
 def test_open_without_a_quorum_fails_with_etimedout_and_holds_nothing():
@@ -179,8 +180,7 @@ def test_grant_that_arrives_after_the_timeout_is_released():
 
 
 def test_signal_keeps_the_place_in_the_queue():
-    def keeps_place():
-        a, b = race.hosts()
+    def keeps_place(a, b):
         fd = take(b, "job")
         first, second = (race.queue(take, a, "job") for _ in range(2))
         interrupt(first)
@@ -194,33 +194,34 @@ def test_signal_keeps_the_place_in_the_queue():
 
     # A thread loses its place if the scheduler delays its retry, so one success is sufficient.
     with racing() as race, handled_signal() as interrupt:
-        wait_for(keeps_place)
+        for pair in pairs(race):
+            wait_for(lambda: keeps_place(*pair))
 
 
 def test_signals_keep_the_deadline():
     with racing() as race:
-        a, b = race.hosts()
-        take(b, "job")
-        script = ("import signal, sys; signal.signal(signal.SIGALRM, lambda *_: None)\n"
-                  "signal.setitimer(signal.ITIMER_REAL, 0.3, 0.3); open(sys.argv[1], 'r+')")
-        began = time.monotonic()
-        # The call never returns if each signal restarts the duration.
-        done = subprocess.run(["python3", "-ISc", script, a.path(wait_name("job", "1s"))], capture_output=True,
-                              timeout=60)
-        assert b"BlockingIOError" in done.stderr and time.monotonic() - began >= 1, done
+        for a, b in pairs(race):
+            take(b, "job")
+            script = ("import signal, sys; signal.signal(signal.SIGALRM, lambda *_: None)\n"
+                      "signal.setitimer(signal.ITIMER_REAL, 0.3, 0.3); open(sys.argv[1], 'r+')")
+            began = time.monotonic()
+            # The call never returns if each signal restarts the duration.
+            done = subprocess.run(["python3", "-ISc", script, a.path(wait_name("job", "1s"))], capture_output=True,
+                                  timeout=60)
+            assert b"BlockingIOError" in done.stderr and time.monotonic() - began >= 1, done
 
 
 def test_interrupted_and_killed_waiters_leave_the_queue():
     with racing() as race, handled_signal() as interrupt:
-        a, b = race.hosts()
-        fd, path = take(b, "job"), a.path(wait_name("job"))
-        thread = race.queue(syscall, "open", path, os.O_RDWR)
-        process = subprocess.Popen(["sh", "-c", 'exec 9<>"$0"', path])
-        a.processes.append(process)
-        wait_for(lambda: n_waiters(b, "job") == 2 and is_blocked(process.pid))
-        interrupt(thread)
-        process.kill()
-        assert (outcome(thread), process.wait(60)) == ("EINTR", -signal.SIGKILL)
-        wait_for(lambda: n_waiters(b, "job") == 0)
-        b.close(fd)
-        b.wait_free("job")
+        for a, b in pairs(race):
+            fd, path = take(b, "job"), a.path(wait_name("job"))
+            thread = race.queue(syscall, "open", path, os.O_RDWR)
+            process = subprocess.Popen(["sh", "-c", 'exec 9<>"$0"', path])
+            a.processes.append(process)
+            wait_for(lambda: n_waiters(b, "job") == 2 and is_blocked(process.pid))
+            interrupt(thread)
+            process.kill()
+            assert (outcome(thread), process.wait(60)) == ("EINTR", -signal.SIGKILL)
+            wait_for(lambda: n_waiters(b, "job") == 0)
+            b.close(fd)
+            b.wait_free("job")

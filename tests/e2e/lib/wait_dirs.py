@@ -63,6 +63,13 @@ def new_hosts(directory, *mounts):
     return hosts
 
 
+def pairs(race):
+    """Yield two views of a new directory twice: through different mounts, and then both through the gated mount."""
+    for side in 1, 0:
+        hosts = race.hosts()
+        yield hosts[0], hosts[side]
+
+
 class Contended:
     """A lock that is held on the first host, with a waiter on each further host."""
 
