@@ -55,6 +55,8 @@ ARCHIVES = {
                          {"file": b"text\n"}, ["dir"], "lease"),
     "def8b454": Contents("jobs/renamed/job1", "api/semaphore", 1798881457831252, [f"local {i}" for i in range(1, 4)],
                          {"file": b"text\n"}, ["dir"], "lease"),
+    "b46eff4a": Contents("jobs/renamed/job1", "api/semaphore", 1798981677952536, [f"local {i}" for i in range(1, 4)],
+                         {"file": b"text\n"}, ["dir"], "lease"),
 }
 
 

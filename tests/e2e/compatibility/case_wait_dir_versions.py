@@ -48,10 +48,13 @@ def upgrade_adds_wait_directories_to_existing_queues(a, b, switch):
         host.close(waiter.result(60))
 
 
-def upgrade_keeps_holders_and_waiters(a, b, switch):
-    lock = Contended("job", a, a, b, a)
-    switch("current")
-    lock.finish()
+def switch_keeps_holders_and_waiters(a, b, switch):
+    for version in "current", "0.8.0", "current":
+        b.write("stored", b"text")
+        locks = Contended("job", a, a, b, a), Contended("stored", b, a, b)
+        switch(version)
+        for lock in locks:
+            lock.finish()
 
 
 def downgrade_loses_no_lock(a, b, switch):
@@ -59,9 +62,9 @@ def downgrade_loses_no_lock(a, b, switch):
     fds = {name: take(a, name, form) for name, form in forms.items()}
     tokens = {name: token_of(fd) for name, fd in fds.items()}
     busy = take(b, "busy")
-    waiter = queue(a, "busy")
+    waiters = queue(a, "busy"), queue(a, "exclusive")
     switch("0.7.0")
-    check(waiter.exception(60), "an open succeeded while its lock was busy")
+    check(all(waiter.exception(60) for waiter in waiters), "an open succeeded while its lock was busy")
     b.close(busy)
     equal(probe(b, "busy", "60s"), "ok", "an open of the lock whose waiter has failed")
     a.close(a.flock("barrier"))
@@ -73,7 +76,7 @@ def downgrade_loses_no_lock(a, b, switch):
     switch("current")
     equal((token_of(kept), b.token("kept")), (tokens["kept"],) * 2, "the token after the next upgrade")
     a.close(kept)
-    Contended("kept", a, b).finish()
+    Contended("kept", a, b, a).finish()
 
 
 def main(t):
@@ -86,12 +89,13 @@ def main(t):
     t.need_fuse()
     open_fails_until_the_cluster_has_level_8(t)
     c = start_release(t, "0.7.0")
-    versions = {"current": t.program("mount.holdfast"),
-                "0.7.0": os.path.join(released.programs(released.RELEASES["0.7.0"]), "mount.holdfast")}
+    versions = {"current": t.program("mount.holdfast")}
+    for version in "0.7.0", "0.8.0":
+        versions[version] = os.path.join(released.programs(released.RELEASES[version]), "mount.holdfast")
     program = shutil.copy(versions["0.7.0"], t.directory)
     m = Mount(released.with_programs(c, t.directory), "installed", c.addresses(), LIMITS)
     other = c.mount("other", options=LIMITS)
-    for test in (upgrade_adds_wait_directories_to_existing_queues, upgrade_keeps_holders_and_waiters,
+    for test in (upgrade_adds_wait_directories_to_existing_queues, switch_keeps_holders_and_waiters,
                  downgrade_loses_no_lock):
         test(*new_hosts(test.__name__, m, other), switch)
 
