@@ -48,11 +48,11 @@ def test_only_the_last_close_releases():
         assert b.names() == []
 
 
-def test_writes_other_than_renew_fail_and_keep_the_lock():
+def test_writes_other_than_renew_and_release_fail_and_keep_the_lock():
     with racing() as race:
         a, b = race.hosts()
         fd = take(a, "job")
-        for text in b"text", b"123\n", b"release\n", b"keep\n", b"renew 1s\n", b"renew\nrelease\n", b"x" * 9000:
+        for text in b"text", b"123\n", b"keep\n", b"renew 1s\n", b"renew\nkeep\n", b"x" * 9000:
             assert attempt(os.write, fd, text) == "EINVAL", text
         for text in b"renew\n", b"ren", b"ew", b"\n", b"renew", b"renew":
             assert attempt(os.write, fd, text) == "ok", text
