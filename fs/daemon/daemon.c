@@ -152,6 +152,8 @@ static void on_jobs_ended(void *arg)
 {
     struct daemon *d = arg;
     d->channel.keeps_mount = !has_supervisor(d);
+    /* Without `grace=`, nothing has waited for the jobs, so their locks must expire. */
+    d->shutdown.has_survivors |= d->channel.keeps_mount && d->fs.ending == LOSS_NONE;
     daemon_stop(d);
 }
 

@@ -156,7 +156,7 @@ def test_stopping_mount_serves_its_jobs_but_grants_no_lock():
     check_all(check, zip(("SIGTERM", "killed supervisor")))
 
 
-def test_killed_supervisor_causes_a_signal_only_with_lost():
+def test_killed_supervisor_causes_a_signal_only_with_lost_and_leaves_the_locks_to_expire():
     for options in "lost=TERM", "":
         with racing(options, "") as race, Job(race, "flock('job'); stay('holder')") as job:
             job.pid("holder")
@@ -164,6 +164,7 @@ def test_killed_supervisor_causes_a_signal_only_with_lost():
             race.mounts[0].kill()
             wait_for("the daemon to exit", 60, lambda: not is_working(daemon))
             assert job.is_signaled("holder") == bool(options), options
+            assert attempt(job.other.flock, "job") == "EAGAIN", options
 
 
 def test_upgrade_keeps_the_locks_of_a_job_that_no_daemon_has_saved():
