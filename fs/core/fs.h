@@ -176,6 +176,7 @@ struct fs {
     struct dir_refresh *dir_refresh; /* Busy directories (fs/ops/dir_refresh.h). */
     struct unconfirmed_lookup unconfirmed[FS_UNCONFIRMED_LOOKUPS]; /* Indexed by thread ID. */
     struct detached_call *detached_calls; /* Left by version 0.3.0; see fs/recovery. */
+    uint64_t ended_early_boot_ns;         /* When a session last ended before its deadline, or 0. */
     struct open_traces traces;
     struct notification_queue sizes, dropped_entries;
     struct loss_hooks loss;

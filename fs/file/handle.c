@@ -116,3 +116,12 @@ void handle_discard_line(struct handle *h)
     h->line.state = LINE_ENDED;
     handle_changed(h);
 }
+
+struct file_identity handle_identity(const struct handle *h)
+{
+    uint64_t device = h->fs->mount_state.device;
+    if (handle_is_wait(h))
+        return (struct file_identity){device, {h->opened_ino, h->opened_ino, h->opened_ino}};
+    return (struct file_identity){
+        device, {inode_st_ino(h->inode), h->opened_ino, inode_public_number(h->inode->number)}};
+}

@@ -91,8 +91,11 @@ struct lock_owner {
     struct job_mark mark;
     /* Only a stopping job keeps the locks.  No request finds the owner, because the kernel reuses IDs. */
     bool is_closed;
-    unsigned n_unlinks; /* Removals in flight that also release the locks. */
-    bool visited;       /* `requests` is being iterated. */
+    /* Since its latest grant, the program has requested to unlock everything, perhaps in vain. */
+    bool is_unlocked;
+    uint64_t lost_start, lost_end_inverted; /* Enclose the ranges of a final loss.  Not saved. */
+    unsigned n_unlinks;                     /* Removals in flight that also release the locks. */
+    bool visited;                           /* `requests` is being iterated. */
     /* Number of requests that the kernel no longer waits for (EINTR, ETIMEDOUT) but that are still
      * in progress in the cluster. */
     unsigned n_orphans;

@@ -114,6 +114,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.notice_reported = l->notice != NOTICE_NONE;
     m.job = l->mark.job;
     m.is_closed = l->is_closed;
+    m.is_unlocked = l->is_unlocked;
     m.agent = l->agent;
     m.uid = l->uid;
     m.process = &process;

@@ -294,6 +294,10 @@ void lock_request_finish(struct lock_request *r, int error)
         l->replacement = REPLACEMENT_DONE;
         lock_owner_changed(l);
     }
+    if (grants && l->is_unlocked) {
+        l->is_unlocked = false;
+        lock_owner_changed(l);
+    }
     if (grants)
         referent_apply(r->handle, ON_GRANT);
     else if (error != 0)

@@ -263,6 +263,14 @@ bool lock_request_was_begun(const struct lock_request *r);
 /* The same, but only for a command that waits, or only for one that does not. */
 bool lock_request_was_sent(const struct lock_request *r, bool waits);
 
+/* ---- kept_lock.c ---- */
+
+/* Call before a request sends its first command. */
+void kept_lock_on_request(struct lock_request *r);
+
+/* Call when a closed lock begins to wait for its job, whose request may already be queued. */
+void kept_lock_on_close(const struct lock_owner *kept);
+
 /* ---- grant_check.c ---- */
 
 /* Record that the command of `r` has run, and may have reduced a grant that is in flight to another

@@ -14,6 +14,12 @@
 #define JOURNAL_ORDERS   32768u /* The default of pid_max. */
 #define JOURNAL_RECEIPTS 8192u
 
+enum member_role {
+    ROLE_MEMBER,
+    ROLE_HOLDER, /* It is a member only as the holder of flock or fcntl locks. */
+    ROLE_NONE,   /* It has given those up, so the order cancels the earlier ones. */
+};
+
 /* An order to stop one process. */
 struct stop_order {
     struct process_id process;
@@ -21,6 +27,7 @@ struct stop_order {
     uint32_t job;            /* The PID of any member of the same job. */
     struct job_origin since; /* Later children are members too; all children if `ticks` is 0. */
     struct stop_plan plan;
+    enum member_role role;
 };
 
 /* Shows that a process has had the signal for an event, or that the job of its lock was searched. */

@@ -78,11 +78,24 @@ void member_set_state(struct stopping *s, struct member *m, enum member_state st
     saved_changed(s->saved, &m->saved);
 }
 
+static void member_leave(struct stopping *s, struct member *m)
+{
+    if (m->order.role != ROLE_HOLDER) /* The mount's other process has found it in another role. */
+        return;
+    m->order.role = ROLE_NONE;
+    m->n_queued_at_leave = s->n_queued;
+    member_set_state(s, m, MEMBER_DONE);
+}
+
 void member_apply(struct stopping *s, const struct stop_order *order)
 {
     members_join(s, order->job, order->process.pid);
     struct member *m = member_get(s, order->process.pid);
     struct stop_order old = m->order, *o = &m->order;
+    if (order->role == ROLE_NONE) {
+        member_leave(s, m);
+        return;
+    }
     *o = *order;
     o->job = m->job->name;
     s->has_new_members |=
@@ -92,6 +105,7 @@ void member_apply(struct stopping *s, const struct stop_order *order)
         o->plan = o->plan.signal != 0 ? o->plan : old.plan;
         o->plan.kill_boot_ns = MIN(old.plan.kill_boot_ns, order->plan.kill_boot_ns);
         o->plan.is_frozen = order->plan.is_frozen && !stop_plan_is_final(&old.plan);
+        o->role = old.role == ROLE_HOLDER ? o->role : ROLE_MEMBER;
         o->since = old.since.ticks <= o->since.ticks ? old.since : o->since;
         if (old.uid != o->uid && process_signal(o->process, o->uid, 0) != 0)
             o->uid = old.uid;
@@ -126,6 +140,17 @@ void stopping_mark(struct stopping *s, struct job_mark *mark, uint32_t pid)
     if (stopping_keeps(s, mark))
         members_join(s, mark->job, pid);
     mark->job = pid;
+}
+
+void stopping_hasten(struct stopping *s, const struct job_mark *mark, struct stop_plan plan)
+{
+    struct member *m = plan.is_frozen ? NULL : member_find(s, mark->job);
+    for (m = m != NULL ? LIST_FIRST(&m->job->members) : NULL; m != NULL; m = LIST_NEXT(m, link)) {
+        if (stop_plan_is_final(&m->order.plan) && m->order.plan.kill_boot_ns > plan.kill_boot_ns) {
+            m->order.plan.kill_boot_ns = plan.kill_boot_ns;
+            saved_changed(s->saved, &m->saved);
+        }
+    }
 }
 
 bool stopping_keeps(const struct stopping *s, const struct job_mark *mark)

@@ -24,7 +24,7 @@ struct stop_plan stop_plan(const struct options *o, struct stop_cause cause, uin
         p.signal = cause.may_resume ? SIGSTOP : SIGKILL;
         p.is_frozen = cause.may_resume;
     }
-    if (p.signal == SIGKILL)
+    if (p.signal == SIGKILL || (o->grace_ms != 0 && cause.is_past_grace))
         p.kill_boot_ns = now_boot_ns;
     return p;
 }

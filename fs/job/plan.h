@@ -5,6 +5,7 @@
  * | a loss, or the end of the mount    | `lost=`                   | after `grace=`, or never      |
  * | the same with `lost=freeze`        | SIGSTOP if `may_resume`   | after `grace=`; otherwise now |
  * | LOSS_UNCONFIRMED with `grace=`     |                           | now                           |
+ * | `is_past_grace` with `grace=`      | `lost=`                   | now                           |
  * | LOSS_SHUTDOWN                      | `lost=`, or SIGTERM       | after `grace=`, or 20 s       |
  * | a loss in a shutdown, without grace|                           | now                           | */
 #ifndef HOLDFAST_FS_JOB_PLAN_H
@@ -21,6 +22,7 @@ struct stop_cause {
     uint64_t grace_ms;         /* How long the cluster keeps the lock after that deadline. */
     bool may_resume;           /* The lock's session is in doubt, and may still be resumed. */
     bool is_host_stopping;
+    bool is_past_grace; /* The cluster no longer keeps the lock, whatever the deadline says. */
 };
 
 struct stop_plan {

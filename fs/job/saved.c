@@ -21,6 +21,7 @@ static void pack_order(const struct stop_order *o, Saved__PendingKill m, struct 
     m.event_boot_ns = o->plan.event_boot_ns;
     m.end_boot_ns = o->plan.kill_boot_ns;
     m.session = true;
+    m.is_only_holder = o->role == ROLE_HOLDER;
     m.is_final = !o->plan.is_frozen;
     pack_add(out, o->plan.is_frozen && m.lock == NULL ? &frozen.base : &m.base);
 }
@@ -51,6 +52,7 @@ static void pack_search(const struct saved *s, struct buf *out)
     lock.starts = successors.starts;
     lock.n_pids = lock.n_starts = p->lock.n_successors;
     lock.holders = p->lock.n_holders;
+    lock.has_acquirer_closed = p->lock.has_acquirer_closed;
     lock.token = p->lock.token;
     lock.handle = p->lock.handle;
     lock.keeper = &keeper;
@@ -77,6 +79,7 @@ static void restore_search(struct stopping *s, const Saved__LockJob *m, struct s
                             .n_holders = m->holders,
                             .keeper = saved_process_id(m->keeper),
                             .file.device = m->device,
+                            .has_acquirer_closed = m->has_acquirer_closed,
                             .has_other_opens = true};
     struct process_id *successors =
         saved_successors_take(m->pids, m->n_pids, m->starts, &lock.n_successors);
@@ -98,7 +101,8 @@ static void restore_order(struct stopping *s, const Saved__PendingKill *m, bool 
         m->uid,
         m->job != 0 ? m->job : process.pid,
         m->since != NULL ? saved_job_origin(m->since) : job_origin_now(0),
-        {is_frozen ? SIGSTOP : (int)m->signal, m->event_boot_ns, m->end_boot_ns, is_frozen}};
+        {is_frozen ? SIGSTOP : (int)m->signal, m->event_boot_ns, m->end_boot_ns, is_frozen},
+        m->is_only_holder ? ROLE_HOLDER : ROLE_MEMBER};
     if (order.job == 0)
         return;
     if (m->lock != NULL && m->lock->n_pids == m->lock->n_starts)

@@ -2,8 +2,11 @@
  * signaled process may close its descriptors, orphan its children, or start commands that clean up. */
 #include "fs/job/internal.h"
 
+#include "raftstore/base/log.h"
+
 #include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
 
@@ -43,6 +46,11 @@ void search_free(struct stopping *s, struct pending_search *p)
     free(p);
 }
 
+static enum member_role holder_role(const struct lock_job *lock)
+{
+    return lock->n_holders == 0 ? ROLE_HOLDER : ROLE_MEMBER;
+}
+
 void stopping_add(struct stopping *s,
                   const struct lock_job *lock,
                   struct job_mark *mark,
@@ -50,22 +58,18 @@ void stopping_add(struct stopping *s,
 {
     struct process_id first =
         lock->n_successors > 0 ? lock->successors[0] : (struct process_id){0, 0};
-    struct stop_order order = {first, lock->uid, first.pid != 0 ? first.pid : UNSEEN_JOB,
-                               lock_job_origin(lock), plan};
+    struct stop_order order = {
+        first, lock->uid,        first.pid != 0 ? first.pid : UNSEEN_JOB, lock_job_origin(lock),
+        plan,  holder_role(lock)};
     struct member *m = member_get(s, order.job);
     stopping_mark(s, mark, order.job);
     mark->event_boot_ns = plan.event_boot_ns;
     /* The holder may notice the loss and exit before the search. */
-    if ((m->state != MEMBER_DONE && process_equal(m->order.process, first)) ||
-        process_signal(first, 0, 0) != -ESRCH)
+    bool is_member = m->state != MEMBER_DONE && process_equal(m->order.process, first);
+    if (!lock->has_acquirer_closed && (is_member || process_signal(first, 0, 0) != -ESRCH))
         member_order(s, order);
     /* No search finds the members that an earlier signal has orphaned. */
-    for (m = LIST_FIRST(&m->job->members); m != NULL && !plan.is_frozen; m = LIST_NEXT(m, link)) {
-        if (stop_plan_is_final(&m->order.plan) && m->order.plan.kill_boot_ns > plan.kill_boot_ns) {
-            m->order.plan.kill_boot_ns = plan.kill_boot_ns;
-            saved_changed(s->saved, &m->saved);
-        }
-    }
+    stopping_hasten(s, mark, plan);
     order.process = (struct process_id){0, 0};
     search_queue(s, lock, order);
 }
@@ -123,7 +127,10 @@ static bool order_members(struct stopping *s, const struct pending_search *p)
         members_join(s, order.job, p->successors[0].pid);
     for (size_t i = 0; i < s->search.members.n; i++) {
         order.process = job_search_member(&s->search, i, &order.since);
-        member_order(s, order);
+        order.role = order.process.pid == s->search.holder ? holder_role(&p->lock) : ROLE_MEMBER;
+        const struct member *m = member_find(s, order.process.pid);
+        if (order.role == ROLE_MEMBER || m == NULL || m->n_queued_at_leave < p->number)
+            member_order(s, order);
         int r = is_reached ? 0 : process_signal(order.process, order.uid, 0);
         is_reached = r != -EPERM && r != -EACCES && r != -ESRCH;
     }
@@ -161,6 +168,11 @@ static bool run(struct stopping *s, struct pending_search *p)
         if (s->search.holder == 0) /* The heirs stand for their exited parent. */
             journal_receipt(s->journal, p->successors[0], 0, 0)->until_boot_ns = STOP_NEVER;
     }
+    if (!is_done && s->search.members.n == 0 && p->lock.heirs != NULL && p->order.process.pid == 0)
+        LOG_WARN("a process may be working without its lock: the file is still open, but no member "
+                 "of its job "
+                 "is known; find the process with 'fuser -vm MOUNTPOINT', and stop it",
+                 "token=%" PRIu64 " acquirer=%u", p->lock.token, p->successors[0].pid);
     if (s->hooks.on_searched != NULL && p->order.process.pid == 0)
         s->hooks.on_searched(s->hooks.arg, &p->lock, receipt->until_boot_ns == STOP_NEVER);
     return true;

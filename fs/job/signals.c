@@ -16,6 +16,16 @@
 #define MEMBER_READS  12               /* The cost of visiting a process that has one thread. */
 #define ANCESTORS_MAX 64u
 
+/* Return true if a child needs no order from its parent.  The search for a later loss may have found it
+ * first.  `child` may be NULL. */
+static bool is_ordered_with(const struct member *child, const struct member *parent)
+{
+    const struct stop_plan *plan = &parent->order.plan;
+    if (child == NULL || child->state == MEMBER_DONE || child->job != parent->job)
+        return false;
+    return !stop_plan_is_final(plan) || child->order.plan.kill_boot_ns <= plan->kill_boot_ns;
+}
+
 /* Add those of a member's children that are new, and free the list. */
 static void add_children(struct stopping *s, const struct member *m, struct id_list children)
 {
@@ -24,10 +34,8 @@ static void add_children(struct stopping *s, const struct member *m, struct id_l
         struct stop_order order = m->order;
         order.process = process_seen_now(children.ids[i]);
         order.since = (struct job_origin){0};
-        /* The search for a later loss may have found the child first. */
-        if ((known == NULL || known->state == MEMBER_DONE || known->job != m->job ||
-             (stop_plan_is_final(&order.plan) &&
-              known->order.plan.kill_boot_ns > order.plan.kill_boot_ns)) &&
+        order.role = ROLE_MEMBER;
+        if (!is_ordered_with(known, m) &&
             (m->order.since.ticks == 0 ||
              process_started_since(order.process.pid, m->order.since)) &&
             process_signal(order.process, 0, 0) != -ESRCH)
@@ -196,12 +204,51 @@ uint32_t stopping_note_close(struct stopping *s, uint64_t handle, uint32_t tid)
     stopping_sync(s);
     if (s->members == NULL || tid == 0)
         return 0;
+    uint32_t pid = process_leader_of(tid);
     TAILQ_FOREACH(p, &s->searches, link) {
-        if (p->lock.handle == handle && job_note_close(&p->heirs, tid, true))
+        if (p->lock.handle != handle)
+            continue;
+        if (job_note_close(&p->heirs, tid, true))
             saved_changed(s->saved, &p->saved);
+        /* This close shows that the acquirer still had the descriptor at the loss. */
+        struct stop_order order = p->order;
+        order.process = p->successors[0];
+        if (p->lock.has_acquirer_closed && p->order.process.pid == 0 && order.process.pid == pid)
+            member_order(s, order);
     }
-    const struct member *m = discover(s, process_leader_of(tid), ANCESTORS_MAX);
+    const struct member *m = discover(s, pid, ANCESTORS_MAX);
     if (m != NULL)
         (void)follow(s, m, tid, JOB_FEW_THREADS);
     return m != NULL && stop_plan_is_final(&m->order.plan) ? m->order.process.pid : 0;
+}
+
+bool stopping_has_member(struct stopping *s, const struct job_mark *mark, uint32_t pid)
+{
+    const struct member *m = discover(s, pid, ANCESTORS_MAX), *named = member_find(s, mark->job);
+    return m != NULL && named != NULL && m->job == named->job;
+}
+
+bool stopping_may_leave(struct stopping *s, uint32_t pid)
+{
+    stopping_sync(s);
+    const struct member *m = member_find(s, pid);
+    if (m == NULL || m->state == MEMBER_KILLED || m->order.role != ROLE_HOLDER)
+        return false;
+    return stop_plan_is_final(&m->order.plan);
+}
+
+void stopping_leave(struct stopping *s, uint32_t pid)
+{
+    const struct member *m = member_get(s, pid);
+    struct stop_order order = m->order;
+    order.role = ROLE_NONE;
+    (void)follow(s, m, pid, SIZE_MAX);
+    member_order(s, order);
+    LOG_INFO("not killing a holder that has given up its lost lock", "pid=%u", pid);
+}
+
+bool stopping_has_left(const struct stopping *s, uint32_t pid)
+{
+    const struct member *m = member_find(s, pid);
+    return m != NULL && m->order.role == ROLE_NONE;
 }

@@ -11,6 +11,8 @@
  * | KILLED  | It has had SIGKILL, if permitted.  | exit, also in the states above: DONE           |
  * | DONE    | Its PID only names the job.        | another order for that PID: WAITING or RUNNING |
  *
+ * A holder also becomes DONE when it gives up its lost locks (fs/loss/holder_leave.h).
+ *
  * A job ends when it has no search, all its members are DONE, and its unknown members have had their
  * time.  Until then, no close or exit releases a lock that has the job's mark. */
 #ifndef HOLDFAST_FS_JOB_STOPPING_H
@@ -97,6 +99,19 @@ void stopping_finish(struct stopping *s);
 /* Call while the thread `tid` closes a descriptor, which is the last chance to find its children.
  * Return: the PID of its process if that is certain to be ended, or 0. */
 uint32_t stopping_note_close(struct stopping *s, uint64_t handle, uint32_t tid);
+
+/* Return true if a process will be killed only because it holds flock or fcntl locks. */
+bool stopping_may_leave(struct stopping *s, uint32_t pid);
+
+/* Spare such a process, and the children that it starts from now on. */
+void stopping_leave(struct stopping *s, uint32_t pid);
+bool stopping_has_left(const struct stopping *s, uint32_t pid);
+
+/* Return true if a process is a running member of the job that keeps a lock. */
+bool stopping_has_member(struct stopping *s, const struct job_mark *mark, uint32_t pid);
+
+/* Kill the known members of a lock's job no later than `plan` would. */
+void stopping_hasten(struct stopping *s, const struct job_mark *mark, struct stop_plan plan);
 
 /* Let a lock wait for the job of the process `pid`, if there is one. */
 void stopping_mark(struct stopping *s, struct job_mark *mark, uint32_t pid);

@@ -1,5 +1,6 @@
 #include "fs/loss/job_signal.h"
 
+#include "fs/loss/holder_leave.h"
 #include "raftstore/client/deadline.h"
 
 #include <errno.h>
@@ -23,17 +24,28 @@ static uint64_t lease_deadline_boot_ns(const struct lease *lease)
     return is_capped ? state.cap_boot_ns : state.until_boot_ns;
 }
 
+/* Return true if the cluster's time has outrun the host's clock since the lease was last renewed. */
+static bool precedes_pause(const struct fs *fs, const struct lease *lease)
+{
+    if (fs->ended_early_boot_ns == 0 || lease->deadline == NULL)
+        return false;
+    struct client_lease_state state = client_lease_state(lease->deadline);
+    return state.until_boot_ns < deadline_after_grace(fs->ended_early_boot_ns, state.ttl_ms);
+}
+
 struct stop_plan job_signal_plan(const struct fs *fs,
                                  const struct lease *lease,
                                  enum loss_reason reason,
                                  bool may_resume)
 {
     struct client_info info = client_info(fs->client);
-    struct stop_cause cause = {reason, info.session_deadline_boot_ns, info.session_grace_ms,
-                               may_resume, fs->ending == LOSS_SHUTDOWN};
+    struct stop_cause cause = {reason,     info.session_deadline_boot_ns, info.session_grace_ms,
+                               may_resume, fs->ending == LOSS_SHUTDOWN,   info.session_id == 0};
     if (lease != NULL) {
         cause.deadline_boot_ns = lease_deadline_boot_ns(lease);
         cause.grace_ms = lease->grace_ms;
+        cause.is_past_grace =
+            (reason == LOSS_EXPIRED || reason == LOSS_UNKNOWN) && precedes_pause(fs, lease);
     }
     return stop_plan(fs->options, cause, clock_boot_ns(clock_system()));
 }
@@ -45,24 +57,23 @@ static struct lock_job with_descriptor(struct lock_job job, const struct handle 
         return job;
     job.handle = h->number;
     job.heirs = &h->heirs;
-    job.file = (struct file_identity){
-        h->fs->mount_state.device,
-        {inode_st_ino(h->inode), h->opened_ino, inode_public_number(h->inode->number)}};
+    job.file = handle_identity(h);
     job.has_other_opens = h->inode->n_open > 1 || h->lease != NULL || handle_is_wait(h);
-    if (handle_is_wait(h))
-        job.file =
-            (struct file_identity){job.file.device, {h->opened_ino, h->opened_ino, h->opened_ino}};
     return job;
 }
 
 static struct lock_job job_of_lock(const struct lock_owner *l)
 {
-    return with_descriptor((struct lock_job){.token = l->token,
-                                             .origin = l->origin,
-                                             .uid = l->uid,
-                                             .successors = l->successors,
-                                             .n_successors = l->n_successors},
-                           l->is_closed ? NULL : l->handle);
+    struct lock_job job = with_descriptor((struct lock_job){.token = l->token,
+                                                            .origin = l->origin,
+                                                            .uid = l->uid,
+                                                            .successors = l->successors,
+                                                            .n_successors = l->n_successors},
+                                          l->is_closed ? NULL : l->handle);
+    job.has_acquirer_closed =
+        l->latest == NULL &&
+        open_trace_has_closer(open_trace_find(&l->file->fs->traces, job.handle), l->process.pid);
+    return job;
 }
 
 static struct lock_job job_of_lease(const struct fs *fs, struct lease *h)
@@ -86,6 +97,12 @@ void job_signal_lock(struct lock_owner *l, struct stop_plan plan)
 {
     struct fs *fs = l->file->fs;
     struct lock_job job = job_of_lock(l);
+    if (l->is_unlocked || l->is_closed) {
+        stopping_hasten(&fs->stopping, &l->mark, plan);
+        return;
+    }
+    job.is_lost_alone =
+        l->adopted == NULL && fs->ending == LOSS_NONE && client_session_live(fs->client);
     stopping_add(&fs->stopping, &job, &l->mark, plan);
     lock_owner_changed(l);
     if (fs->stopping.journal->is_incomplete)
@@ -179,7 +196,7 @@ static void offer_locks(void *arg)
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         FOREACH_OWNER(l, f) {
             job = job_of_lock(l);
-            if (l->ranges.n > 0)
+            if (l->ranges.n > 0 && !l->is_unlocked)
                 stopping_offer(&fs->stopping, &job, &l->mark);
         }
     }
@@ -296,5 +313,7 @@ uint32_t job_signal_on_flush(struct handle *h, uint32_t tid)
     if ((is_enabled || is_needed) && (h->fork_stamp == 0 || h->fork_stamp != job_fork_stamp()) &&
         job_note_close(&h->heirs, tid, is_enabled))
         handle_changed(h);
+    if (job != 0)
+        holder_leave_after_close(h->fs, job);
     return job;
 }

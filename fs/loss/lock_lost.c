@@ -33,6 +33,11 @@ static void lose(struct lock_owner *l)
     lock_owner_set_lost(l, true);
     lock_owner_notify(l, NOTICE_REPORTED);
     lock_owner_each_handle(l, lose_handle);
+    struct byte_range *range = byte_ranges_from(&l->ranges, 0);
+    if (range != NULL)
+        l->lost_start = range->start;
+    for (; range != NULL; range = byte_ranges_next(range))
+        l->lost_end_inverted = RANGE_END - range->end;
     lock_owner_set(l, 0, RANGE_END, RANGE_NONE);
     lock_owner_each_handle(l, l->file->fs->loss.wake_pollers);
     if (l->covers != NULL)
@@ -78,6 +83,8 @@ static void signal_session(struct fs *fs)
     struct stop_plan plan = job_signal_plan(fs, NULL, session_loss_cause(fs).reason, true);
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         FOREACH_OWNER(l, f) {
+            if (lock_owner_holds(l) && l->lost)
+                stopping_hasten(&fs->stopping, &l->mark, plan);
             if (!lock_owner_holds(l) || l->lost)
                 continue;
             l->signaled = process_of(l);
@@ -156,6 +163,8 @@ void lock_lost_session(struct fs *fs, enum client_session_event event)
         thaw(fs, SIGCONT);
         flock_session_resumed(fs);
     } else if (event == CLIENT_SESSION_ENDED) {
+        if (client_session_ended_early(fs->client))
+            fs->ended_early_boot_ns = clock_boot_ns(clock_system());
         signal_session(fs);
         each(fs, on_ended);
         thaw(fs, SIGKILL);

@@ -8,6 +8,7 @@
 #include "fs/flock/request.h"
 #include "fs/fuse/reply.h"
 #include "fs/loss/fence.h"
+#include "fs/loss/holder_leave.h"
 #include "fs/ops/flock_fcntl.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
@@ -36,6 +37,8 @@ static void start(fuse_req_t req, struct handle *h, uint64_t owner, const struct
     fence_note_call(req);
     if (want->mode == RANGE_NONE && handle_lost(h))
         dismiss_if_lost(lock_owner_find(h, want->kind, owner));
+    if (want->mode == RANGE_NONE)
+        holder_leave_on_unlock(lock_owner_find(h, want->kind, owner), want);
     int r = want->mode != RANGE_NONE && stop_plan_applies(o, true)
                 ? process_identify(h->fs->processes, (uint32_t)caller->pid, &lineage)
                 : 0;

@@ -96,6 +96,7 @@ restore_one(struct fs *fs, const Saved__LockOwner *m, uint64_t place, struct fou
                                           m->successor_starts, &l->n_successors);
     refer(fs, &f, m);
     l->is_closed = m->is_closed;
+    l->is_unlocked = m->is_unlocked;
     l->mark.job = m->job;
     if (m->job == 0 && (m->lost || (l->handle != NULL && l->handle->awaits_job)))
         stopping_mark(&fs->stopping, &l->mark, l->process.pid); /* Version 0.7.0 saves no mark. */

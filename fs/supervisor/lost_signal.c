@@ -58,6 +58,8 @@ static void add_locker(struct holders *h, const Saved__LockOwner *m, struct hold
     if (m == NULL || (m->n_ranges == 0 && m->range_records == 0) || m->lost ||
         m->n_successor_pids != m->n_successor_starts)
         return;
+    if (m->is_unlocked || m->is_closed)
+        return;
     if (m->reinstate_by_boot_ns != 0 && m->reinstate_by_boot_ns < session.deadline_boot_ns) {
         session.deadline_boot_ns = m->reinstate_by_boot_ns;
         session.kind = HOLDER_KEPT_LEASE;
@@ -68,7 +70,10 @@ static void add_locker(struct holders *h, const Saved__LockOwner *m, struct hold
                                                m->successor_starts, &session.job.n_successors);
     session.token = m->adopted;
     session.mark.job = m->job;
-    add(h, session, m->is_closed ? NULL : saved_files_find(&h->files, m->handle));
+    session.job.has_acquirer_closed =
+        m->latest == 0 && open_trace_has_closer(open_trace_find(&h->files.traces, m->handle),
+                                                saved_process_id(m->process).pid);
+    add(h, session, saved_files_find(&h->files, m->handle));
 }
 
 static void add_lease(struct holders *h, const Saved__Lease *m)

@@ -193,6 +193,10 @@ bool descriptors_are_closing(const struct descriptors *d)
     char text[16];
     if (d->n == 0)
         return !d->is_hidden;
-    return proc_read(d->thread, "syscall", text, sizeof text) > 0 &&
+    /* The read below blocks during an exec, which closes descriptors too. */
+    if (!open_files_has_program(d->thread))
+        return true;
+    return process_state(d->thread) != 'R' &&
+           proc_read(d->thread, "syscall", text, sizeof text) > 0 &&
            strtol(text, NULL, 10) == SYS_close;
 }

@@ -30,7 +30,7 @@ struct descriptors {
  * functions below require. */
 bool descriptors_read(struct descriptors *d, long *budget);
 
-/* Return true if the process is in close(2), or has given up all its descriptors in order to exit. */
+/* Return true if the process waits in close(2) or an exec, or has given up all its descriptors in order to exit. */
 bool descriptors_are_closing(const struct descriptors *d);
 
 /* Return false if the process is known not to have `file` open. */

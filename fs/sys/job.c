@@ -117,10 +117,12 @@ static void add_root(struct job_search *s, struct job_process *p, bool is_holder
 static bool has_only_other_opens(const struct job_search *s, struct descriptors *d)
 {
     const struct open_trace *t = open_trace_find(s->traces, s->job->handle);
-    if (t == NULL || d->is_hidden || s->ignores_traces)
+    if (t == NULL || d->is_hidden)
         return false;
+    /* Doubt spares a process only if it could cost a valid hold, and no holder is left to compare. */
+    bool needs_proof = s->needs_proof || !s->job->is_lost_alone || s->holder != 0;
     /* The traces lack a close whose FLUSH the mount has not read. */
-    return open_trace_excludes(t, d->pid, descriptors_count_opens(d, &s->job->file)) &&
+    return open_trace_excludes(t, d->pid, descriptors_count_opens(d, &s->job->file), needs_proof) &&
            !descriptors_are_closing(d);
 }
 
@@ -213,6 +215,27 @@ static struct job_process *find_ancestor(struct job_search *s)
     return NULL;
 }
 
+/* Return: false if the call must be repeated in the next turn. */
+static bool examine_acquirer(struct job_search *s)
+{
+    const struct lock_job *job = s->job;
+    struct job_process *p = find_running(s, job->successors[0]);
+    if (p == NULL)
+        return true;
+    if (job->has_acquirer_closed && !descriptors_read(&p->descriptors, &s->budget))
+        return false;
+    /* A process without any descriptor is exiting, and may not have sent its FLUSH. */
+    if (!job->has_acquirer_closed || p->descriptors.n == 0 || has_descriptor(s, p, 0)) {
+        add_root(s, p, true);
+        return true;
+    }
+    const struct open_trace *t = open_trace_find(s->traces, job->handle);
+    if (t != NULL && t->opener == p->id.pid)
+        s->n_eligible = 1;  /* No ancestor can have inherited the descriptor. */
+    p->is_excluded = false; /* The heirs omit the children of a process with many threads. */
+    return queue_children(s, p);
+}
+
 void job_search_begin(struct job_search *s, const struct lock_job *job, unsigned n_eligible)
 {
     s->job = job;
@@ -220,16 +243,18 @@ void job_search_begin(struct job_search *s, const struct lock_job *job, unsigned
     s->n_eligible = n_eligible;
     s->members.n = s->queue.n = s->n_examined = 0;
     s->holder = s->n_turns = 0;
-    s->is_long = s->has_excluded = s->ignores_traces = false;
+    s->is_long = s->has_excluded = s->needs_proof = false;
     s->budget -= PROCESS_READS;
-    if (job->n_successors > 0)
-        add_root(s, find_running(s, job->successors[0]), true);
+    s->is_acquirer_known = job->n_successors == 0;
 }
 
 bool job_search_continue(struct job_search *s)
 {
     const struct lock_job *job = s->job;
     s->is_long |= ++s->n_turns > LONG_TURNS;
+    s->is_acquirer_known = s->is_acquirer_known || examine_acquirer(s);
+    if (!s->is_acquirer_known)
+        return false;
     for (size_t i = 0; job->heirs != NULL && i < job->heirs->n; i++)
         enqueue(s, job->heirs->ids[i], DESCENT_OTHER);
     if (!examine_queue(s))
@@ -242,11 +267,11 @@ bool job_search_continue(struct job_search *s)
         add_root(s, find_running(s, job->keeper), false);
     if (!examine_queue(s))
         return false;
-    if (s->members.n > 0 || !s->has_excluded)
+    if (s->members.n > 0 || !s->has_excluded || s->needs_proof)
         return true;
     /* Some process has the open file.  It may be one of those, if a socket has passed the descriptor. */
     job_search_begin(s, job, s->n_eligible);
-    s->ignores_traces = true;
+    s->needs_proof = true;
     return job_search_continue(s);
 }
 

@@ -1,9 +1,9 @@
 /* Finds the members of a lock's job: its holder, the holder's descendants that have the locked descriptor,
  * and the children that any member has started since the lock was requested.
  *
- * The holder is the process that acquired the lock.  After that process has exited, it is the nearest
- * ancestor that has the descriptor, as with `exec 9>FILE; flock 9`.  A lease also passes from a helper
- * to its parent (fs/lease/lease_job.h).
+ * The holder is the process that acquired the lock.  After that process has exited or closed its last
+ * descriptor, it is the nearest ancestor that has the descriptor, as with `exec 9>FILE; flock 9`.  A lease
+ * outlasts a close, and also passes from a helper to its parent (fs/lease/lease_job.h).
  *
  * A process that closes the descriptor, or exits, waits for the reply to FLUSH while it still has its
  * children.  The mount then records them as heirs, so every process that has inherited the descriptor
@@ -31,7 +31,10 @@ struct lock_job {
     struct process_id keeper;    /* The process for which a lease is renewed, or {0, 0}. */
     const struct id_list *heirs; /* NULL if the descriptor is closed. */
     struct file_identity file;
+    bool is_lost_alone;   /* The mount's other holds of the file remain valid.  Not saved. */
     bool has_other_opens; /* The file may also be open through other descriptors. */
+    bool
+        has_acquirer_closed; /* It remains the holder only if it has another copy of the descriptor. */
 };
 
 /* Return when the lock was requested.  If that is unknown, it was after the start of its process. */
@@ -58,7 +61,7 @@ struct job_search {
     size_t n_examined;    /* Progress in `queue`. */
     unsigned n_eligible, n_turns;
     uint64_t n_jobs;
-    bool has_excluded, ignores_traces;
+    bool is_acquirer_known, has_excluded, needs_proof;
 };
 
 /* @n_eligible: how many of the successors can be the holder. */

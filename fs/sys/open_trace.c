@@ -110,37 +110,55 @@ bool open_trace_note_close(struct open_traces *all, uint64_t handle, uint32_t ti
     return true;
 }
 
+/* How a process relates to the open that is in question. */
+enum contact {
+    CONTACT_OLDER,  /* It started before the open. */
+    CONTACT_LATER,  /* The opener started it after a close. */
+    CONTACT_CLOSED, /* It has closed a copy. */
+};
+
 struct candidate {
     uint32_t pid, parent;
-    bool is_older;  /* It cannot have inherited the open that is in question. */
+    enum contact contact;
+    bool needs_proof;
     uint64_t ticks; /* The current time. */
 };
 
-/* A process that has had the open in question must be certain to have `other`.  For an older process,
+/* A process that has had the open in question must be certain to have `other`.  For any other process,
  * it is enough to have had it. */
 static bool accounts_for(const struct open_trace *other, const struct candidate *c)
 {
     bool is_installed = other->closers.n > 0 || other->opened.ticks + INSTALL_TICKS < c->ticks;
-    if (!c->is_older && (!is_installed || contains(&other->closers, c->pid)))
+    bool has_closed = contains(&other->closers, c->pid);
+    if (c->contact == CONTACT_CLOSED && (!is_installed || has_closed))
+        return false;
+    if (c->needs_proof && has_closed)
         return false;
     if (other->opener == c->pid)
         return true;
-    bool is_from_opener =
-        other->opener == c->parent && (c->is_older || !contains(&other->closers, c->parent));
+    bool is_untouched = !has_closed && !contains(&other->closers, c->parent);
+    bool is_from_opener = other->opener == c->parent &&
+                          (is_untouched || (c->contact == CONTACT_OLDER && !c->needs_proof));
     return (is_from_opener || contains(other->heirs, c->pid)) &&
            process_started_since(c->pid, other->opened);
 }
 
-bool open_trace_excludes(const struct open_trace *t, uint32_t pid, size_t n_opens)
+bool open_trace_excludes(const struct open_trace *t, uint32_t pid, size_t n_opens, bool needs_proof)
 {
     if (t == NULL || t->next == t || t->opener == 0)
         return false;
     struct candidate c = {.pid = pid,
-                          .is_older = pid != t->opener && !process_started_since(pid, t->opened)};
-    if (!c.is_older && !contains(&t->closers, pid))
+                          .needs_proof = needs_proof,
+                          .parent = process_parent_of(pid),
+                          .ticks = job_origin_now(0).ticks};
+    if (contains(&t->closers, pid))
+        c.contact = CONTACT_CLOSED;
+    else if (pid != t->opener && !process_started_since(pid, t->opened))
+        c.contact = CONTACT_OLDER;
+    else if (c.parent == t->opener && contains(&t->closers, c.parent) && !contains(t->heirs, pid))
+        c.contact = CONTACT_LATER;
+    else
         return false;
-    c.parent = process_parent_of(pid);
-    c.ticks = job_origin_now(0).ticks;
     for (const struct open_trace *other = t->next; other != t && n_opens > 0; other = other->next)
         n_opens -= accounts_for(other, &c);
     return n_opens == 0;

@@ -43,8 +43,12 @@ bool open_trace_note_close(struct open_traces *all, uint64_t handle, uint32_t ti
 bool open_trace_has_closer(const struct open_trace *t, uint32_t pid);
 
 /* Return true if a process has closed `t` or cannot have inherited it, and other opens account for all
- * `n_opens` that it has of the file.  `t` may be NULL. */
-bool open_trace_excludes(const struct open_trace *t, uint32_t pid, size_t n_opens);
+ * `n_opens` that it has of the file.  `t` may be NULL.
+ * @needs_proof: count only the opens that the process cannot have closed. */
+bool open_trace_excludes(const struct open_trace *t,
+                         uint32_t pid,
+                         size_t n_opens,
+                         bool needs_proof);
 
 /* Remove duplicates and the processes that no longer exist, and sort the others. */
 void pid_list_compact(struct id_list *l);

@@ -2,7 +2,7 @@
 
 Each process appends "ROLE PID" to LOG when it has started its children.  A role is "member" or "bystander".  The tree
 is a daemon, a login session below it, and in that session the holder and a later sibling.  The holder may also lock
-LOCK.2, and open its locks twice."""
+LOCK.2, and open its locks twice.  Instead of exiting, it may close its descriptor and become a bystander."""
 import ctypes
 import fcntl
 import os
@@ -24,6 +24,7 @@ class Plan:
     def __init__(self, rng, depth, has_descriptor, is_orphan=False):
         self.closes = has_descriptor and not is_orphan and rng.random() < 0.5
         has_descriptor = has_descriptor and not self.closes
+        self.leaves = False
         self.changes = rng.choice(("nothing", "group", "session", "user"))
         self.from_thread = not is_orphan and rng.random() < 0.4
         self.on_sigterm = rng.choice(("dies", "dies", "ignores", "forks"))
@@ -46,7 +47,8 @@ def plan(seed):
     stays = holder.end != "exits" and way != "leftover lease"
     holder.second_way = rng.choice(SECOND_WAYS) if stays else None
     holder.opens_twice = stays and rng.random() < 0.5
-    return way, holder, 1 if way == "leftover lease" else 4 + holder.count()
+    holder.leaves = holder.end == "exits" and rng.random() < 0.6
+    return way, holder, 1 if way == "leftover lease" else 4 + holder.count() + holder.leaves
 
 
 def idle():
@@ -97,6 +99,10 @@ def member(own, fd):
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     for child in own.children:
         start(child, fd)
+    if own.leaves:
+        os.close(fd)
+        fork(live, "bystander")
+        live("bystander")
     signal.signal(signal.SIGTERM, {"dies": signal.SIG_DFL, "ignores": signal.SIG_IGN,
                                    "forks": lambda *_: fork(live, "member")}[own.on_sigterm])
     if own.end == "ends its main thread":

@@ -145,6 +145,7 @@ bool descriptors_read(struct descriptors *d, long *budget)
 {
     *budget -= d->is_read ? 0 : TASK_FILES;
     d->is_read = true;
+    d->n = task_is_running(find_alive(d->pid)); /* Its standard streams. */
     return true;
 }
 

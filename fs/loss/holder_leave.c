@@ -1,0 +1,97 @@
+#include "fs/loss/holder_leave.h"
+
+#include <stdlib.h>
+
+#define DESCRIPTORS_MAX                                                                            \
+    8192 /* A holder with more stays a member, because one turn reads them all. */
+
+static bool is_stopped(const struct lock_owner *l)
+{
+    if (l->lost || l->adopted != NULL)
+        return true;
+    return l->ranges.n > 0 && (l->mark.is_evicted || !client_session_live(l->file->fs->client));
+}
+
+/* Return true if an open file has a lost lock that the program has not unlocked. */
+static bool has_lost_lock(const struct handle *h)
+{
+    const struct lock_owner *l;
+    bool has_unlocked = false;
+    if (h->closed || h->awaits_job)
+        return false;
+    LIST_FOREACH(l, &h->lock_owners, in_handle) {
+        if (is_stopped(l) && !l->is_unlocked)
+            return true;
+        has_unlocked |= l->is_unlocked;
+    }
+    return h->lost && !has_unlocked;
+}
+
+/* This needs no read of /proc, and decides all but the last close of a process with many locks. */
+static bool has_unclosed_lock(const struct fs *fs, uint32_t pid)
+{
+    const struct handle *h;
+    LIST_FOREACH(h, &fs->handles, link) {
+        const struct open_trace *t =
+            has_lost_lock(h) ? open_trace_find(&fs->traces, h->number) : NULL;
+        if (t != NULL && t->opener == pid && !open_trace_has_closer(t, pid))
+            return true;
+    }
+    return false;
+}
+
+static bool may_have_lost_lock(const struct fs *fs, struct descriptors *d)
+{
+    const struct handle *h;
+    /* A process without descriptors is exiting or hidden. */
+    if (!descriptors_read(d, &(long){DESCRIPTORS_MAX}) || d->n == 0)
+        return true;
+    LIST_FOREACH(h, &fs->handles, link) {
+        struct file_identity file = handle_identity(h);
+        size_t n_opens = has_lost_lock(h) ? descriptors_count_opens(d, &file) : 0;
+        if (n_opens > 0 &&
+            !open_trace_excludes(open_trace_find(&fs->traces, h->number), d->pid, n_opens, true))
+            return true;
+    }
+    return false;
+}
+
+/* The remaining members may work under the holder's other locks, so those still wait for the job. */
+static void mark_other_locks(struct fs *fs, uint32_t pid)
+{
+    for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
+        FOREACH_OWNER(l, f) {
+            unsigned i = 0;
+            while (i < l->n_successors && l->successors[i].pid != pid)
+                i++;
+            if (l->ranges.n == 0 || i == l->n_successors ||
+                successors_first_alive(fs->processes, l->successors, i).pid != 0)
+                continue;
+            stopping_mark(&fs->stopping, &l->mark, pid);
+            lock_owner_changed(l);
+        }
+    }
+}
+
+void holder_leave_after_close(struct fs *fs, uint32_t pid)
+{
+    struct descriptors d = {.pid = pid};
+    if (stopping_may_leave(&fs->stopping, pid) && !has_unclosed_lock(fs, pid) &&
+        !may_have_lost_lock(fs, &d)) {
+        mark_other_locks(fs, pid);
+        stopping_leave(&fs->stopping, pid);
+    }
+    free(d.list);
+    free(d.unread.ids);
+}
+
+void holder_leave_on_unlock(struct lock_owner *l, const struct lock_want *want)
+{
+    if (l == NULL || !flock_unlocks_all(l, want))
+        return;
+    l->is_unlocked = true;
+    lock_owner_changed(l);
+    /* The holder can be an ancestor, as after `flock 9` in a shell. */
+    for (unsigned i = 0; i < l->n_successors; i++)
+        holder_leave_after_close(l->file->fs, l->successors[i].pid);
+}
