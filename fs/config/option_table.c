@@ -169,6 +169,8 @@ static const struct option_row rows[] = {
     {"rate", "RATE", "limit lock requests per user, such as 600/m:50", .set = set_rate},
     {"release", "sync|async", "make rm wait for a durable release, or not (sync)",
      .set = set_release},
+    {"protect", NULL, "stop a job before its lock moves to another host", OPTION_FLAG,
+     FIELD(protect)},
     {"lost", "SIGNAL", "signal a process that loses a lock; or 'freeze'", .set = set_lost},
     {"lost_scope", "all|renewed", "limit lost= to locks that the mount renews (all)",
      .set = set_lost_scope},

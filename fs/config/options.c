@@ -10,6 +10,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define SESSION_TTL_MS 10000u
+/* A lease is renewed after a third of its TTL, so at least 40 s remain when an outage begins. */
+#define PROTECT_TTL_MS 60000u
+#define PROTECT_TTL    "60s"
+
 static const char help_head[] =
     "Usage: mount.holdfast SOURCE DIR [-f] [-v] [-o OPTION[,OPTION...]]\n"
     "       mount.holdfast --config FILE DIR [-f] [-v] [-o OPTION[,OPTION...]]\n"
@@ -282,6 +287,36 @@ static void take_words(struct options *o, const struct arguments *a)
     }
 }
 
+static bool is_set(const struct options *o, const char *name)
+{
+    for (unsigned i = 0; i < o->n_settings; i++) {
+        if (strcmp(o->settings[i].name, name) == 0)
+            return true;
+    }
+    return false;
+}
+
+static int set_default(struct options *o, const char *name, const char *value, char **ret_message)
+{
+    return is_set(o, name) ? 0 : options_set(o, name, value, ret_message);
+}
+
+/* Apply `protect` after all other options, which override it in any order.  The implied values
+ * become settings, so that --check prints them. */
+static int apply_protect(struct options *o, char **ret_message)
+{
+    int r = set_default(o, "lost", "TERM", ret_message);
+    r |= set_default(o, "grace", "5s", ret_message);
+    r |= set_default(o, "lost_scope", "renewed", ret_message);
+    r |= set_default(o, "session_ttl", "45s", ret_message);
+    if (o->keep)
+        r |= set_default(o, "ttl", PROTECT_TTL, ret_message);
+    else if (!is_set(o, "ttl"))
+        o->kept_ttl_ms = PROTECT_TTL_MS;
+    o->session_pace_ms = SESSION_TTL_MS;
+    return r;
+}
+
 int options_parse(int argc,
                   char **argv,
                   bool is_root,
@@ -298,7 +333,7 @@ int options_parse(int argc,
         .allow_other = is_root,
         .unseen_by_uid = true,
         .ttl_ms = 30000,
-        .session_ttl_ms = 10000,
+        .session_ttl_ms = SESSION_TTL_MS,
         .timeout_ms = 10000,
         .history_age_ms = HISTORY_AGE_MS,
         .history_mib = HISTORY_MIB,
@@ -317,6 +352,8 @@ int options_parse(int argc,
         a.sloppy |= options_has_name(a.lists[i], "remount");
     for (unsigned i = 0; i < a.n_lists; i++)
         r |= parse_options(&o, a.lists[i], a.sloppy, ret_message);
+    if (o.protect)
+        r |= apply_protect(&o, ret_message);
     if (r == 0 || o.check)
         r |= options_check(&o, config, ret_message);
     if (r != 0 && !o.check) {

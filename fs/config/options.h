@@ -66,10 +66,14 @@ struct options {
      * user. False (`unseen=token`): only a caller with the lease's descriptor or token. */
     bool unseen_by_uid;
     uint64_t ttl_ms; /* TTL of a lease acquired with O_EXCL. */
+    /* The TTL that replaces `ttl_ms` when the mount starts to renew a lease; 0: no change. */
+    uint64_t kept_ttl_ms;
     uint64_t session_ttl_ms;
-    uint64_t timeout_ms;  /* Timeout of a request to the cluster. */
-    uint64_t dircache_ms; /* How long the kernel may cache a directory's attributes. */
-    int lost_signal;      /* Signal for a process that loses a lock; 0: none. */
+    uint64_t session_pace_ms; /* See client_config.session_pace_ms. */
+    bool protect;             /* The parser has applied the defaults of `protect`. */
+    uint64_t timeout_ms;      /* Timeout of a request to the cluster. */
+    uint64_t dircache_ms;     /* How long the kernel may cache a directory's attributes. */
+    int lost_signal;          /* Signal for a process that loses a lock; 0: none. */
     /* `lost=freeze`: send SIGSTOP to a process that loses a lock, and SIGCONT if the mount's
      * session with the cluster resumes. */
     bool lost_freeze;

@@ -151,6 +151,7 @@ void daemon_start_client(struct daemon *d)
         .tls = d->tls,
         .spans = d->spans,
         .session_ttl_ms = o->session_ttl_ms,
+        .session_pace_ms = o->session_pace_ms,
         .grace_ms = o->grace_ms,
         .orders_changes = true,
         .events_session = true,

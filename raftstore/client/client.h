@@ -79,6 +79,9 @@ struct client_config {
     /* Grace period: the time that a holder has to stop its work after it loses a lock. At most
      * CLIENT_GRACE_MS_MAX. */
     uint64_t grace_ms;
+    /* A session with a longer ttl sends keepalives and reports jeopardy as if it had this ttl, so
+     * that most of its ttl remains when an outage begins. 0 = no limit. */
+    uint64_t session_pace_ms;
     uint64_t connect_timeout_ms; /* Timeout for connecting to one address; 0 = 1000 ms. */
     /* TLS context for TCP connections; a reference is taken. NULL = plaintext. */
     struct tls_context *tls;

@@ -241,6 +241,9 @@ void session_init(struct client *c, uint64_t ttl_ms);
 /* Allocate the next sequence number. */
 uint64_t session_take_seq(struct client *c);
 
+/* Return the ttl that determines the keepalive intervals and the start of jeopardy. */
+uint64_t session_pace_ms(const struct client *c);
+
 /* Activate a session that was restored from the previous process's records. */
 void session_take_over(struct client *c);
 void session_stop(struct client *c);

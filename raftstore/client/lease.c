@@ -161,7 +161,7 @@ bool client_has_due_renewal(struct client *c)
     const struct client_session *s = &c->session;
     struct client_lease *l;
     if (client_session_live(c) &&
-        clock_boot_ns(c->config.clock) >= s->acked_boot_ns + s->granted_ttl_ms * NS_PER_MS / 3)
+        clock_boot_ns(c->config.clock) >= s->acked_boot_ns + session_pace_ms(c) * NS_PER_MS / 3)
         return true;
     RB_FOREACH(l, lease_tree, &c->leases[true]) {
         if (renewal_due_ms(l) == 0 && !resume_ends_lease(c, l->token))

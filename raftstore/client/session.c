@@ -31,6 +31,12 @@ uint64_t session_take_seq(struct client *c)
     return s->seq_next++;
 }
 
+uint64_t session_pace_ms(const struct client *c)
+{
+    uint64_t max_ms = c->config.session_pace_ms, ttl_ms = c->session.granted_ttl_ms;
+    return max_ms != 0 && max_ms < ttl_ms ? max_ms : ttl_ms;
+}
+
 static void notify_session(struct client *c, enum client_session_event event)
 {
     if (c->config.on_session != NULL && !c->stopped)
@@ -109,10 +115,10 @@ static void send_keepalive(struct client *c)
     struct client_session *s = &c->session;
     Hf__Command command = HF__COMMAND__INIT;
     uint64_t now = now_boot(c);
-    uint64_t again_ms = s->granted_ttl_ms / 3;
+    uint64_t again_ms = session_pace_ms(c) / 3;
     command.op = LOCK_OP_SESSION_KEEPALIVE;
     if (s->frame_id != 0) /* The previous keepalive has no response yet: send more often. */
-        again_ms = s->granted_ttl_ms / 10;
+        again_ms = session_pace_ms(c) / 10;
     send_frame(c, &command, session_take_seq(c), now);
     c->n_keepalives++;
     if (again_ms < KEEPALIVE_MIN_MS)
@@ -167,8 +173,8 @@ static void on_keepalive(struct boot_timer *t)
         send_close(c);
 }
 
-/* Timer callback: report CLIENT_SESSION_JEOPARDY when half the ttl is left, and CLIENT_SESSION_LOST
- * at the local deadline. */
+/* Timer callback: report CLIENT_SESSION_JEOPARDY after half of session_pace_ms(), and
+ * CLIENT_SESSION_LOST at the local deadline. */
 static void on_watch(struct boot_timer *t)
 {
     struct client *c = t->arg;
@@ -194,7 +200,7 @@ static void on_watch(struct boot_timer *t)
 static void watch_from(struct client *c)
 {
     struct client_session *s = &c->session;
-    uint64_t half = s->acked_boot_ns + s->granted_ttl_ms * NS_PER_MS / 2;
+    uint64_t half = s->acked_boot_ns + session_pace_ms(c) * NS_PER_MS / 2;
     boot_timer_set(&c->timers, &s->watch, half < s->deadline_boot_ns ? half : s->deadline_boot_ns);
 }
 
@@ -251,7 +257,7 @@ on_opened(struct client *c, const struct client_peer *p, uint64_t sent_ns, const
     if (p == c->route.primary)
         c->route.level = p->level;
     acknowledge(c, sent_ns, r);
-    boot_timer_set(&c->timers, &s->keepalive, sent_ns + s->granted_ttl_ms * NS_PER_MS / 3);
+    boot_timer_set(&c->timers, &s->keepalive, sent_ns + session_pace_ms(c) * NS_PER_MS / 3);
     watch_from(c);
     client_save_session(c);
     watch_on_session_opened(c, r->index);
@@ -276,7 +282,7 @@ static void on_kept(struct client *c, uint64_t sent_ns, const Hf__Result *r)
     s->lost = s->jeopardy = false;
     watch_from(c);
     /* The keepalive interval counts from the send time, not from the response. */
-    boot_timer_set(&c->timers, &s->keepalive, sent_ns + s->granted_ttl_ms * NS_PER_MS / 3);
+    boot_timer_set(&c->timers, &s->keepalive, sent_ns + session_pace_ms(c) * NS_PER_MS / 3);
     if (was_lost)
         notify_session(c, CLIENT_SESSION_RESUMED);
     else if (was_in_jeopardy)
@@ -349,7 +355,7 @@ bool session_on_failure(struct client *c, uint64_t id, const Hf__Failure *f)
         open_later(c);
     else /* Retry a keepalive after any failure. */
         boot_timer_set(&c->timers, &s->keepalive,
-                       client_after_ms(c, client_backoff_ms(c, 20, s->granted_ttl_ms / 6 + 1, 0)));
+                       client_after_ms(c, client_backoff_ms(c, 20, session_pace_ms(c) / 6 + 1, 0)));
     if (s->state == SESSION_NONE && f->code == HF__FAILURE__CODE__DENIED)
         commands_on_session_denied(c, NULL, f->text != NULL ? f->text : "");
     return true;
