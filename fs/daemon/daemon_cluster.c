@@ -154,6 +154,7 @@ void daemon_start_client(struct daemon *d)
         .session_pace_ms = o->session_pace_ms,
         .grace_ms = o->grace_ms,
         .orders_changes = true,
+        .orders_ttls = o->lost_only_renewed || o->kept_ttl_ms != 0,
         .events_session = true,
         .on_session = on_session,
         .on_event = on_event,

@@ -15,6 +15,7 @@ static void pack_deadline(const struct lease *h, Saved__Lease *m)
     m->stamp_ns = state.stamp_ns;
     m->cap_boot_ns = state.cap_boot_ns;
     m->cap_ttl_ms = state.cap_ttl_ms;
+    m->own_ttl_ms = state.own_ttl_ms;
     m->n_clusters = state.n_clusters;
 }
 
@@ -42,7 +43,8 @@ static void pack(const struct saved *s, struct buf *out)
     m.is_private = h->is_private;
     m.draft_state = (uint32_t)h->draft_state;
     m.draft = pack_binary(buf_bytes(&h->draft));
-    m.grace_ms = h->grace_ms;
+    m.grace_ms = h->lock_delay_ms;
+    m.reserved_ms = h->grace_ms - h->lock_delay_ms;
     m.uid = h->uid;
     m.moved_index = h->moved_index;
     saved_successors_fill(&successors, h->successors, h->n_successors);

@@ -4,6 +4,7 @@
 #include "fs/lease/lease_saved.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/protocol.h"
+#include "raftstore/client/deadline.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -155,7 +156,21 @@ static void on_lost(void *arg, struct client_lease *lease, uint32_t reason)
 
 static void on_change(void *arg)
 {
-    lease_changed(arg);
+    struct lease *h = arg;
+    h->grace_ms = h->lock_delay_ms + client_lease_state(h->deadline).reserved_ms;
+    lease_changed(h);
+}
+
+void lease_set_lock_delay(struct lease *h, uint64_t lock_delay_ms)
+{
+    struct client_lease_margin margin = h->table->margin;
+    h->grace_ms = h->lock_delay_ms = lock_delay_ms;
+    if (h->deadline == NULL)
+        return;
+    if (lock_delay_ms != 0)
+        margin.grace_ms = 0;
+    client_lease_set_margin(h->deadline, margin);
+    on_change(h);
 }
 
 /* Create a lease and add it to the table.  The caller receives one reference. */
@@ -403,7 +418,8 @@ void leases_observed(
                          known.cap_ttl_ms <= ttl_ms;
         bool is_unchanged =
             known.ttl_ms == ttl_ms && (is_same_session || start_ns >= known.stamp_ns);
-        if ((is_capped || is_unchanged) && estimate_ns < known.until_boot_ns)
+        if ((is_capped || is_unchanged) &&
+            estimate_ns < deadline_after_grace(known.until_boot_ns, known.reserved_ms))
             return;
         if (start_ns > known.stamp_ns)
             stamp_ns = start_ns; /* A query has shown a renewal that the mount had missed. */

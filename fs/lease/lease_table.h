@@ -95,6 +95,9 @@ struct lease {
     uint64_t parent_id;
     /* How long the cluster withholds the lock from others after the lease expires (its lock-delay);
      * 0 if it has none or another mount acquired it. */
+    uint64_t lock_delay_ms;
+    /* The time that the job has to stop after the local deadline: the lock-delay, or the part of the
+     * TTL that is reserved while the mount renews the lease. */
     uint64_t grace_ms;
     /* Number of flock and fcntl owners that rely on the lease; it must not end while there are any.
      */
@@ -145,8 +148,9 @@ struct lease_table {
     struct client *client;
     struct stopping *stopping;
     struct saved_state *saved;
-    bool closed;   /* leases_close() was called. */
-    bool keep_all; /* Option `keep`: auto-renew every new lease. */
+    bool closed;                       /* leases_close() was called. */
+    bool keep_all;                     /* Option `keep`: auto-renew every new lease. */
+    struct client_lease_margin margin; /* For an auto-renewed lease without a lock-delay. */
     /* Decides who may renew or release a lease whose acquiring process the daemon could not
      * identify, for example in another PID namespace. True (mount option `unseen=uid`): any process
      * of the same user. False: only a caller with the lease's descriptor or token. */
@@ -168,6 +172,9 @@ void leases_init(struct lease_table *t,
                  void (*on_holder_gone)(void *arg, struct lease *h),
                  void *arg);
 void leases_deinit(struct lease_table *t);
+
+/* Record the lock-delay with which a new or restored lease was acquired. */
+void lease_set_lock_delay(struct lease *h, uint64_t lock_delay_ms);
 
 /* Add a lease that was granted, or that the mount is to renew from now on.  After leases_close(),
  * the lease starts in state ENDED.  With lease_table.keep_all, it is auto-renewed (auto_renew.h).

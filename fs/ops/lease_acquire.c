@@ -70,6 +70,15 @@ lease_acquire_new(fuse_req_t req,
     return a;
 }
 
+/* With `lost_scope=renewed`, only a lease that the mount renews from the start has a lock-delay.
+ * Any other gets its grace period when renewal starts (struct client_lease_margin). */
+static uint64_t lock_delay_ms(const struct lease_acquire *a)
+{
+    const struct options *o = a->request.fs->options;
+    bool is_renewed = o->keep && a->lineage.n_successors > 0;
+    return is_renewed || !o->lost_only_renewed ? o->grace_ms : 0;
+}
+
 static void acquired(struct lease_acquire *a, const struct client_result *r)
 {
     struct fs *fs = a->request.fs;
@@ -87,7 +96,7 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
                                  r->result->ttl_ms, r->deadline_boot_ns);
     l->is_provisional_dir = a->kind == LOCK_KIND_DIRECTORY;
     l->is_private = (a->perm & 077u) == 0;
-    l->grace_ms = fs->options->grace_ms;
+    lease_set_lock_delay(l, lock_delay_ms(a));
     leases_end_earlier(l);
     struct inode *inode = inode_hold(&fs->inodes, token, a->path);
     inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->parent), a->path);
@@ -171,7 +180,6 @@ void lease_acquire_fill(const struct fuse_request *r,
     command->owner = pack_binary(buf_bytes(owner));
     command->mode = LOCK_EXCLUSIVE;
     command->ttl_ms = fs->options->ttl_ms;
-    command->lock_delay_ms = fs->options->grace_ms;
     command->pid = process.pid != 0 ? process.pid : (uint32_t)r->caller.pid;
     command->uid = r->caller.uid;
     cluster_command_set_names(fs, command, command->uid, process);
@@ -198,6 +206,7 @@ void lease_acquire_start(struct lease_acquire *a)
         a->mtime_ns = clock_wall_ns(clock_system());
     if (!cluster_lacks_ids(fs) && fs->options->files && a->kind == LOCK_KIND_EXCL)
         command.flags = LOCK_F_MAKE;
+    command.lock_delay_ms = lock_delay_ms(a);
     command.kind = a->kind;
     command.note = pack_binary(a->note);
     command.mtime_ns = a->mtime_ns;

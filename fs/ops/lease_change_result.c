@@ -89,6 +89,7 @@ static int lease_change_renewed(struct lease_change *a, const struct client_resu
     if (a->lease == NULL && a->command.verb == COMMAND_KEEP) {
         a->lease = leases_add(&fs->leases, a->path, a->token, a->request.caller.uid, &a->lineage,
                               ttl_ms, r->deadline_boot_ns);
+        lease_set_lock_delay(a->lease, 0);
         a->lease->parent_id = a->target.parent_id;
         a->lease->use = a->is_exclusive ? LEASE_PINNED : LEASE_SHARED;
     }

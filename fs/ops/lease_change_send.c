@@ -105,8 +105,11 @@ void lease_change_send(struct lease_change *a)
         command.flags |= LOCK_F_PIN;
     if (h != NULL && a->command.verb == COMMAND_KEEP)
         a->holder = keeper_of(a, h);
-    if (h != NULL && a->command.verb != COMMAND_RELEASE && a->command.ttl_ms != 0)
-        a->shortens = leases_shorten(h, a->command.ttl_ms);
+    if (h != NULL && h->deadline != NULL && command.op == LOCK_OP_RENEW)
+        command.ttl_ms =
+            client_lease_request_ttl(h->deadline, command.ttl_ms, a->command.verb == COMMAND_KEEP);
+    if (h != NULL && a->command.verb != COMMAND_RELEASE && command.ttl_ms != 0)
+        a->shortens = leases_shorten(h, command.ttl_ms);
     else if (h != NULL && command.op == LOCK_OP_RENEW && h->deadline != NULL &&
              client_lease_state(h->deadline).cap_boot_ns != 0)
         /* The result of this renewal also ends the doubt about an earlier change of the TTL. */

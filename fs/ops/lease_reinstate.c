@@ -64,6 +64,13 @@ static void finish(struct reinstatement *s, int error)
     uv_close((uv_handle_t *)&s->timer, on_timer_closed);
 }
 
+/* The job may lose its lock during the first half of the TTL, while the grant is in flight.  Without
+ * a lock-delay, the second half must cover its grace period. */
+static uint64_t lock_delay_ms(const struct options *o)
+{
+    return o->lost_only_renewed && !o->keep && o->ttl_ms / 2 >= o->grace_ms ? 0 : o->grace_ms;
+}
+
 /* Track the new lease, with the owners and the descriptor of the one that the lock replaced. */
 static void add_lease(struct handle *h, const struct client_result *r)
 {
@@ -80,7 +87,7 @@ static void add_lease(struct handle *h, const struct client_result *r)
                           r->deadline_boot_ns);
     h->lease->use = LEASE_PINNED;
     h->lease->file_id = old->file_id;
-    h->lease->grace_ms = fs->options->grace_ms;
+    lease_set_lock_delay(h->lease, lock_delay_ms(fs->options));
     h->lease->handle_number = h->number;
     lease_file_opened(h->lease);
     handle_changed(h);
@@ -182,6 +189,7 @@ static void send_command(uv_timer_t *timer)
                        old->n_successors > 0 ? old->successors[0] : (struct process_id){0}, &owner,
                        &command);
     command.flags = LOCK_F_PIN | (s->note != NULL ? LOCK_F_CUT : 0);
+    command.lock_delay_ms = lock_delay_ms(fs->options);
     command.kind = LOCK_KIND_EXCL;
     command.held_by = pack_binary(bytes_str(s->lock_owner->text));
     command.entry_id = file->file_id;

@@ -45,7 +45,7 @@ static void linked(struct lease_change *a)
     struct inode *inode = inode_hold(&fs->inodes, result->token, a->to);
     struct lease *l = leases_add(&fs->leases, a->to, result->token, a->request.caller.uid, &owner,
                                  result->ttl_ms, a->result->deadline_boot_ns);
-    l->grace_ms = a->lease != NULL ? a->lease->grace_ms : 0;
+    lease_set_lock_delay(l, a->lease != NULL ? a->lease->lock_delay_ms : 0);
     lease_job_renewed(l, a->request.caller.uid, (uint32_t)a->request.caller.pid);
     leases_end_earlier(l);
     inode_link(inode, from);

@@ -41,7 +41,8 @@ static void restore_one(struct lease_table *t, const struct found_lease *f)
 {
     const Saved__Lease *m = f->lease;
     struct client_lease_state state = {m->ttl_ms,      m->until_boot_ns, m->stamp_ns,
-                                       m->cap_boot_ns, m->n_clusters,    m->cap_ttl_ms};
+                                       m->cap_boot_ns, m->n_clusters,    m->cap_ttl_ms,
+                                       m->own_ttl_ms,  m->reserved_ms};
     char *path = pack_text(m->path);
     struct lease *h = leases_add_again(t, path, m->token, (enum lease_state)m->state,
                                        m->state != LEASE_ENDED ? &state : NULL);
@@ -61,7 +62,8 @@ static void restore_one(struct lease_table *t, const struct found_lease *f)
     h->is_private = m->is_private;
     h->draft_state = (enum lease_draft_state)m->draft_state;
     buf_add(&h->draft, m->draft.data, m->draft.len);
-    h->grace_ms = m->grace_ms;
+    lease_set_lock_delay(h, m->grace_ms);
+    h->grace_ms = m->grace_ms + m->reserved_ms; /* The job of an ended lease may still run. */
     h->uid = m->uid;
     h->moved_index = m->moved_index;
     h->origin = saved_job_origin(m->origin);

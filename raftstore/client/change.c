@@ -69,12 +69,25 @@ static const struct command *change_before(const struct client *c, const struct 
     return before;
 }
 
+/* If `k` sets the TTL of a lease, return the newest earlier pending command that does so too. */
+static const struct command *ttl_change_before(const struct client *c, const struct command *k)
+{
+    const struct command *other, *before = NULL;
+    if (!c->config.orders_ttls || !k->shortens)
+        return NULL;
+    TAILQ_FOREACH(other, &c->commands.assigned, link) {
+        if (other->shortens && other->order_key == k->order_key && other->seq < k->seq)
+            before = other;
+    }
+    return before;
+}
+
 size_t change_pack_conditions(const struct client *c, const struct command *k, uint8_t *out)
 {
-    if (!c->config.orders_changes || !follows_changes(k) ||
-        client_level(c) < LOCK_LEVEL_PRECONDITIONS)
+    if (!c->config.orders_changes || client_level(c) < LOCK_LEVEL_PRECONDITIONS)
         return 0;
-    const struct command *before = change_before(c, k);
+    const struct command *before =
+        follows_changes(k) ? change_before(c, k) : ttl_change_before(c, k);
     const uint64_t values[] = {before != NULL ? before->seq : 0, k->known_index};
     size_t n = 0;
     for (unsigned i = 0; i < 2; i++) { /* Command.after_seq and Command.known_index. */
@@ -89,15 +102,18 @@ size_t change_pack_conditions(const struct client *c, const struct command *k, u
 void changes_resend_early(struct client *c)
 {
     struct command *k;
+    bool has_early = false;
     if (!c->commands.has_early || c->route.primary == NULL)
         return; /* commands_on_primary() resends every command. */
     TAILQ_FOREACH(k, &c->commands.assigned, link) {
-        if (k->is_early)
+        if (k->is_early && ttl_change_before(c, k) != NULL)
+            has_early = true;
+        else if (k->is_early)
             command_send(c, k, now_boot(c));
         else if (k->is_change)
             return; /* Until it has its result, the later commands may be early again. */
     }
-    c->commands.has_early = false;
+    c->commands.has_early = has_early;
 }
 
 /* ---- Revocation ---- */

@@ -334,6 +334,7 @@ struct client_info client_info(const struct client *c)
         .session_acked_boot_ns = c->session.acked_boot_ns,
         .session_lost = c->session.lost,
         .session_ttl_ms = c->session.granted_ttl_ms,
+        .next_session_ttl_ms = c->session.ttl_ms,
         .session_grace_ms = c->session.grace_ms,
         .jeopardy = c->session.jeopardy,
         .connected = p != NULL,

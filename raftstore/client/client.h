@@ -109,6 +109,9 @@ struct client_config {
     /* Let no command overtake an earlier change to a file or directory, and revoke a change that
      * times out (change.c). */
     bool orders_changes;
+    /* Execute the renewals that set a lease's ttl in order, so that a delayed change of its margin
+     * (lease.h) cannot replace a ttl that the holder has set since.  Requires orders_changes. */
+    bool orders_ttls;
     bool renewals_touch; /* Automatic lease renewals update the modification time. */
     bool events_session; /* Subscribe to the events of this client's session. */
     /* NULL-terminated list of path prefixes to subscribe to, or NULL. client_watch() replaces it.
@@ -334,6 +337,7 @@ struct client_info {
     bool session_lost; /* The local deadline passed; the cluster may still have the session. */
     uint64_t session_ttl_ms; /* Session ttl, excluding the grace period. */
     uint64_t session_grace_ms;
+    uint64_t next_session_ttl_ms; /* The ttl of a new session; a resumed one keeps its own. */
     bool jeopardy;
     bool connected;
     uint64_t leader_id; /* 0 = unknown. */

@@ -6,25 +6,37 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #define RENEW_RETRY_MIN_MS 20
+
+/* How a TTL divides into the holder's part and the margin. */
+struct lease_ttl {
+    uint64_t total_ms;
+    uint64_t own_ms;      /* The TTL that the holder has chosen. */
+    uint64_t reserved_ms; /* The end of the TTL that serves as the grace period. */
+};
 
 struct client_lease {
     struct client *client;
     uint8_t *path; /* Owned. */
     size_t path_bytes;
     uint64_t token;
-    uint64_t ttl_ms;
-    uint64_t grace_ms;         /* Grace period, already subtracted from ttl_ms and the deadlines. */
-    uint64_t deadline_boot_ns; /* Minimum of until_boot_ns and cap_boot_ns; 0 = lost. */
+    struct lease_ttl ttl;
+    struct lease_ttl requested; /* The latest request for a TTL, until the cluster reports it. */
+    struct client_lease_margin margin;
+    bool drops_margin; /* See client_lease_drop_margin(). */
+    uint64_t grace_ms; /* Grace period, already subtracted from the TTL and the deadlines. */
+    uint64_t deadline_boot_ns; /* See capped_deadline(); 0 = lost. */
     uint64_t until_boot_ns;    /* Deadline according to the latest grant or renewal. */
     uint64_t stamp_ns;         /* Cluster time of the latest renewal; 0 = none. */
     /* Times cluster time had gone backwards (client.n_clusters) when stamp_ns was set. */
     uint64_t n_clusters;
     /* Earliest expiry that a renewal announced by client_lease_shorten() may cause; 0 = none. */
     uint64_t cap_boot_ns;
-    uint64_t cap_ttl_ms;  /* The shortest TTL of those renewals; 0 = unknown. */
-    unsigned n_announced; /* Renewals in flight that client_lease_shorten() announced. */
+    uint64_t cap_ttl_ms;      /* The shortest TTL of those renewals; 0 = unknown. */
+    uint64_t cap_reserved_ms; /* The shortest grace period that those renewals include. */
+    unsigned n_announced;     /* Renewals in flight that client_lease_shorten() announced. */
     /* Only one renewal announced by client_lease_shorten() is in flight, and it is certain to
      * execute after all earlier renewals whose outcome is unknown. */
     bool later;
@@ -50,6 +62,7 @@ struct lease_renewal {
     /* The lease's count of renewals with an unknown outcome when this one was sent.  If that count
      * has grown since, `resolves_uncertainty` no longer applies. */
     uint64_t n_uncertain;
+    bool sets_ttl; /* The renewal adds or removes the margin. */
     uint64_t token;
     uint8_t *path; /* Owned copy, set when the lease is lost; otherwise NULL. */
     size_t path_bytes;
@@ -138,9 +151,60 @@ static void on_end(struct boot_timer *t)
         boot_timer_set(&l->client->timers, t, l->deadline_boot_ns);
 }
 
+static uint64_t usable_ttl_ms(const struct client_lease *l)
+{
+    return l->ttl.total_ms - l->ttl.reserved_ms;
+}
+
+/* Return the grace period that the TTL includes, whichever pending renewal executes last. */
+static uint64_t reserved_ms(const struct client_lease *l)
+{
+    return l->cap_boot_ns != 0 ? MIN(l->ttl.reserved_ms, l->cap_reserved_ms) : l->ttl.reserved_ms;
+}
+
+static struct lease_ttl with_margin(const struct client_lease *l, uint64_t own_ms)
+{
+    const struct client_lease_margin *m = &l->margin;
+    uint64_t ms = own_ms == m->default_ttl_ms ? MAX(own_ms, m->kept_ttl_ms) : own_ms;
+    return (struct lease_ttl){MIN(ms + m->grace_ms, LOCK_TTL_MS_MAX), own_ms, m->grace_ms};
+}
+
+/* Return true if a renewal must add or remove the margin.  That waits for pending changes of the
+ * TTL, which it would overwrite. */
+static bool needs_new_ttl(const struct client_lease *l, bool keep)
+{
+    bool is_own = l->ttl.total_ms == l->ttl.own_ms;
+    if (l->n_announced > 0)
+        return false;
+    if (!keep)
+        return l->drops_margin && !is_own;
+    return l->ttl.reserved_ms < l->margin.grace_ms ||
+           (is_own && l->ttl.own_ms == l->margin.default_ttl_ms &&
+            l->ttl.own_ms < l->margin.kept_ttl_ms);
+}
+
+/* Record the TTL that the cluster reports. */
+static void take_ttl(struct client_lease *l, uint64_t ttl_ms)
+{
+    if (ttl_ms == l->requested.total_ms) {
+        l->ttl = l->requested;
+        l->requested = (struct lease_ttl){0};
+    } else if (ttl_ms != l->ttl.total_ms) {
+        /* Another client has set the TTL.  The grace period comes out of a long one, because two
+         * clients that both renew the lease would otherwise raise its TTL without end. */
+        bool has_room = l->keep && ttl_ms >= 2 * l->margin.grace_ms;
+        l->ttl = (struct lease_ttl){ttl_ms, ttl_ms, has_room ? l->margin.grace_ms : 0};
+    }
+}
+
+static bool wants_renewal(const struct client_lease *l)
+{
+    return l->keep || needs_new_ttl(l, false);
+}
+
 static void schedule_renewal(struct client_lease *l, uint64_t in_ms)
 {
-    if (l->keep && l->deadline_boot_ns != 0 && l->renewal == NULL)
+    if (wants_renewal(l) && l->deadline_boot_ns != 0 && l->renewal == NULL)
         boot_timer_set(&l->client->timers, &l->renew, client_after_ms(l->client, in_ms));
     else
         boot_timer_stop(&l->client->timers, &l->renew);
@@ -150,10 +214,12 @@ static void schedule_renewal(struct client_lease *l, uint64_t in_ms)
  * response may leave less than a third of it. */
 static uint64_t renewal_due_ms(const struct client_lease *l)
 {
+    if (needs_new_ttl(l, l->keep))
+        return 0;
     struct deadline_pair now = {clock_boot_ns(l->client->config.clock), 1};
-    uint64_t fresh_ns = deadline_boot_ns(&now, now.stamp_ns + l->ttl_ms * NS_PER_MS);
+    uint64_t fresh_ns = deadline_boot_ns(&now, now.stamp_ns + l->ttl.total_ms * NS_PER_MS);
     uint64_t age_ms = fresh_ns > l->until_boot_ns ? (fresh_ns - l->until_boot_ns) / NS_PER_MS : 0;
-    return age_ms < l->ttl_ms / 3 ? l->ttl_ms / 3 - age_ms : 0;
+    return age_ms < usable_ttl_ms(l) / 3 ? usable_ttl_ms(l) / 3 - age_ms : 0;
 }
 
 bool client_has_due_renewal(struct client *c)
@@ -172,7 +238,7 @@ bool client_has_due_renewal(struct client *c)
 
 static uint64_t retry_ms(const struct client_lease *l)
 {
-    uint64_t ms = l->ttl_ms / 20;
+    uint64_t ms = usable_ttl_ms(l) / 20;
     return ms > RENEW_RETRY_MIN_MS ? ms : RENEW_RETRY_MIN_MS;
 }
 
@@ -189,15 +255,16 @@ is_old(const struct client_lease *l, uint64_t stamp_ns, uint64_t ttl_ms, uint64_
 {
     if (stamp_ns == 0 || stamp_ns > l->stamp_ns || l->n_clusters != l->client->n_clusters)
         return false;
-    bool same = stamp_ns == l->stamp_ns && ttl_ms == l->ttl_ms;
+    bool same = stamp_ns == l->stamp_ns && ttl_ms == l->ttl.total_ms;
     return stamp_ns < l->stamp_ns ||
            (same ? deadline_boot_ns < l->until_boot_ns : deadline_boot_ns > l->until_boot_ns);
 }
 
+/* Return the earlier of until_boot_ns and cap_boot_ns, less the grace period of the margin. */
 static uint64_t capped_deadline(const struct client_lease *l)
 {
     bool capped = l->cap_boot_ns != 0 && l->cap_boot_ns < l->until_boot_ns;
-    return capped ? l->cap_boot_ns : l->until_boot_ns;
+    return deadline_before_grace(capped ? l->cap_boot_ns : l->until_boot_ns, reserved_ms(l));
 }
 
 static void set_deadline(struct client_lease *l)
@@ -212,7 +279,7 @@ static void set_deadline(struct client_lease *l)
  * and its TTL then begins later too. */
 static void raise_cap(struct client_lease *l)
 {
-    uint64_t cut_ms = l->ttl_ms > l->cap_ttl_ms ? l->ttl_ms - l->cap_ttl_ms : 0;
+    uint64_t cut_ms = l->ttl.total_ms > l->cap_ttl_ms ? l->ttl.total_ms - l->cap_ttl_ms : 0;
     uint64_t cap = deadline_before_grace(l->until_boot_ns, cut_ms);
     if (l->cap_boot_ns != 0 && cap > l->cap_boot_ns)
         l->cap_boot_ns = cap;
@@ -227,7 +294,7 @@ extend(struct client_lease *l, uint64_t stamp_ns, uint64_t ttl_ms, uint64_t dead
         schedule_renewal(l, renewal_due_ms(l));
         return;
     }
-    l->ttl_ms = ttl_ms;
+    take_ttl(l, ttl_ms);
     l->until_boot_ns = deadline_boot_ns;
     if (stamp_ns != 0) {
         l->stamp_ns = stamp_ns;
@@ -264,10 +331,15 @@ static void on_renewed(void *arg, const struct client_result *r)
     bool was_later = n->resolves_uncertainty && l != NULL && n->n_uncertain == l->n_uncertain;
     if (n->path != NULL && r->status == 0 && r->result->code == LOCK_OK)
         release_lost(n->client, bytes_of(n->path, n->path_bytes), n->token);
+    bool sets_ttl = n->sets_ttl;
     renewal_free(n);
     if (l == NULL)
         return;
     l->renewal = NULL;
+    if (sets_ttl && (r->status != 0 || r->result->code != LOCK_OK))
+        client_lease_shortened(l, r->status != 0 || client_is_session_loss(r->result->code)
+                                      ? CLIENT_LEASE_UNKNOWN
+                                      : CLIENT_LEASE_NOT_RENEWED);
     /* Both results are typical after a pause of the process, when little of the TTL remains. */
     if (r->status == -ETIMEDOUT || (r->status == 0 && client_is_session_loss(r->result->code))) {
         schedule_renewal(l, RENEW_RETRY_MIN_MS);
@@ -281,6 +353,8 @@ static void on_renewed(void *arg, const struct client_result *r)
     case LOCK_OK:
         extend(l, client_lease_start_ns(r->result->deadline_ns, r->result->ttl_ms),
                r->result->ttl_ms, r->deadline_boot_ns);
+        if (sets_ttl)
+            client_lease_shortened(l, CLIENT_LEASE_RENEWED);
         if (was_later)
             uncap(l);
         else if (l->uncertain)
@@ -304,6 +378,8 @@ static void on_renewed(void *arg, const struct client_result *r)
 static void on_renew(struct boot_timer *t)
 {
     struct client_lease *l = t->arg;
+    if (!wants_renewal(l))
+        return;
     struct lease_renewal *n = xcalloc(1, sizeof *n);
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path = {l->path_bytes, l->path};
@@ -315,6 +391,10 @@ static void on_renew(struct boot_timer *t)
     command.paths = &path;
     command.n_paths = 1;
     command.token = l->token;
+    command.ttl_ms = client_lease_request_ttl(l, 0, false);
+    n->sets_ttl = command.ttl_ms != 0;
+    if (n->sets_ttl)
+        client_lease_shorten(l, command.ttl_ms);
     n->lease = l;
     n->client = l->client;
     n->resolves_uncertainty = resolves_uncertainty(l);
@@ -322,8 +402,11 @@ static void on_renew(struct boot_timer *t)
     n->token = l->token;
     /* Renewal starts after a third of the ttl and times out after another third, which leaves time
      * for a second attempt. */
-    uint64_t timeout_ms = l->ttl_ms / 3 > RENEW_RETRY_MIN_MS ? l->ttl_ms / 3 : RENEW_RETRY_MIN_MS;
+    uint64_t timeout_ms =
+        usable_ttl_ms(l) / 3 > RENEW_RETRY_MIN_MS ? usable_ttl_ms(l) / 3 : RENEW_RETRY_MIN_MS;
     if (commands_submit_new(l->client, &command, timeout_ms, on_renewed, n) < 0) {
+        if (n->sets_ttl)
+            client_lease_shortened(l, CLIENT_LEASE_NOT_RENEWED);
         renewal_free(n);
         schedule_renewal(l, retry_ms(l));
         return;
@@ -358,7 +441,7 @@ client_lease_new(struct client *c,
 void client_lease_reserve_grace(struct client_lease *l)
 {
     l->grace_ms = l->client->config.grace_ms;
-    extend(l, 0, l->ttl_ms, l->until_boot_ns);
+    extend(l, 0, l->ttl.total_ms, l->until_boot_ns);
 }
 
 uint64_t client_lease_grace_end_boot_ns(const struct client_lease *l, uint64_t grace_ms)
@@ -366,19 +449,63 @@ uint64_t client_lease_grace_end_boot_ns(const struct client_lease *l, uint64_t g
     return deadline_grace_end(capped_deadline(l), clock_boot_ns(l->client->config.clock), grace_ms);
 }
 
+void client_lease_set_margin(struct client_lease *l, struct client_lease_margin margin)
+{
+    l->margin = margin;
+    struct lease_ttl ttl = with_margin(l, l->ttl.own_ms);
+    if (l->cap_boot_ns != 0 && l->cap_ttl_ms == ttl.total_ms)
+        l->requested = ttl; /* The previous process has requested the margin. */
+    if (needs_new_ttl(l, l->keep))
+        schedule_renewal(l, 0);
+}
+
+void client_lease_drop_margin(struct client_lease *l)
+{
+    l->drops_margin = true;
+    if (l->deadline_boot_ns != 0 && l->ttl.reserved_ms != 0 && l->ttl.total_ms == l->ttl.own_ms) {
+        l->ttl.reserved_ms = 0;
+        set_deadline(l);
+    }
+    schedule_renewal(l, 0);
+}
+
+uint64_t client_lease_request_ttl(struct client_lease *l, uint64_t ttl_ms, bool will_keep)
+{
+    bool keep = l->keep || will_keep;
+    if (ttl_ms == 0 && !needs_new_ttl(l, keep))
+        return 0;
+    uint64_t own_ms = ttl_ms != 0 ? ttl_ms : l->ttl.own_ms;
+    l->requested = keep ? with_margin(l, own_ms) : (struct lease_ttl){own_ms, own_ms, 0};
+    if (l->cap_boot_ns == 0 || l->requested.reserved_ms < l->cap_reserved_ms)
+        l->cap_reserved_ms = l->requested.reserved_ms;
+    return l->requested.total_ms;
+}
+
 struct client_lease_state client_lease_state(const struct client_lease *l)
 {
-    return (struct client_lease_state){l->ttl_ms,      l->until_boot_ns, l->stamp_ns,
-                                       l->cap_boot_ns, l->n_clusters,    l->cap_ttl_ms};
+    return (struct client_lease_state){
+        .ttl_ms = l->ttl.total_ms,
+        .until_boot_ns = deadline_before_grace(l->until_boot_ns, reserved_ms(l)),
+        .stamp_ns = l->stamp_ns,
+        .cap_boot_ns = deadline_before_grace(l->cap_boot_ns, reserved_ms(l)),
+        .n_clusters = l->n_clusters,
+        .cap_ttl_ms = l->cap_ttl_ms,
+        .own_ttl_ms = l->ttl.own_ms != l->ttl.total_ms ? l->ttl.own_ms : 0,
+        .reserved_ms = reserved_ms(l),
+    };
 }
 
 void client_lease_resume(struct client_lease *l, const struct client_lease_state *state)
 {
-    l->ttl_ms = state->ttl_ms;
+    uint64_t own_ms = state->own_ttl_ms != 0 ? state->own_ttl_ms : state->ttl_ms;
+    l->ttl = (struct lease_ttl){state->ttl_ms, own_ms, state->reserved_ms};
+    l->cap_reserved_ms = state->reserved_ms;
     l->until_boot_ns = state->until_boot_ns != 0 ? state->until_boot_ns : 1;
+    l->until_boot_ns = deadline_after_grace(l->until_boot_ns, state->reserved_ms);
     l->stamp_ns = state->stamp_ns;
     l->n_clusters = state->n_clusters;
-    l->cap_boot_ns = state->cap_boot_ns;
+    l->cap_boot_ns =
+        state->cap_boot_ns != 0 ? deadline_after_grace(state->cap_boot_ns, state->reserved_ms) : 0;
     l->cap_ttl_ms = state->cap_ttl_ms;
     /* The previous process sent a renewal that may shorten the lease, and its outcome may never be
      * reported. */
@@ -408,6 +535,7 @@ void client_lease_free(struct client_lease *l)
 void client_lease_keep(struct client_lease *l, bool keep)
 {
     reorder(l, l->deadline_boot_ns, keep);
+    l->drops_margin = false;
     schedule_renewal(l, 0);
 }
 
@@ -447,6 +575,8 @@ void client_lease_shortened(struct client_lease *l, enum client_lease_outcome ou
     } else if (!l->uncertain || (outcome == CLIENT_LEASE_RENEWED && l->later)) {
         uncap(l);
     }
+    if (needs_new_ttl(l, l->keep))
+        schedule_renewal(l, 0);
 }
 
 void client_lease_moved(struct client_lease *l, struct bytes path)
@@ -468,7 +598,8 @@ void client_lease_ended(struct client_lease *l, uint32_t reason)
 
 uint64_t client_lease_jeopardy_boot_ns(const struct client_lease *l)
 {
-    uint64_t half_ns = l->ttl_ms < UINT64_MAX / NS_PER_MS ? l->ttl_ms * NS_PER_MS / 2 : UINT64_MAX;
+    uint64_t ttl_ms = usable_ttl_ms(l);
+    uint64_t half_ns = ttl_ms < UINT64_MAX / NS_PER_MS ? ttl_ms * NS_PER_MS / 2 : UINT64_MAX;
     return l->deadline_boot_ns > half_ns ? l->deadline_boot_ns - half_ns : 0;
 }
 

@@ -39,6 +39,25 @@ void client_lease_reserve_grace(struct client_lease *l);
  * @grace_ms: the reserved grace period, or the lease's lock-delay. */
 uint64_t client_lease_grace_end_boot_ns(const struct client_lease *l, uint64_t grace_ms);
 
+/* Extra TTL that a lease has only while it is auto-renewed.  A renewal cannot add a lock-delay, so
+ * a lease that was acquired without one gets its grace period in this way. */
+struct client_lease_margin {
+    uint64_t grace_ms; /* Added to the TTL.  The loss is reported this long before the expiry. */
+    uint64_t default_ttl_ms, kept_ttl_ms; /* The second replaces the first, unless it is 0. */
+};
+
+/* Set the margin.  Auto-renewal requests it whenever the lease lacks it. */
+void client_lease_set_margin(struct client_lease *l, struct client_lease_margin margin);
+
+/* Restore the holder's own TTL with one more renewal.  Call after disabling auto-renewal. */
+void client_lease_drop_margin(struct client_lease *l);
+
+/* Return the TTL to send in a renewal, including any margin.  Unless the result is 0, which keeps
+ * the current TTL, the caller must pass it to client_lease_shorten().
+ * @ttl_ms: the TTL that the holder requests; 0 = unchanged.
+ * @will_keep: auto-renewal starts if this renewal succeeds. */
+uint64_t client_lease_request_ttl(struct client_lease *l, uint64_t ttl_ms, bool will_keep);
+
 /* The state that a restarted process needs to resume tracking a lease. */
 struct client_lease_state {
     uint64_t ttl_ms;
@@ -48,7 +67,9 @@ struct client_lease_state {
     /* How often cluster time had gone backwards (the cluster was recreated or restored) when
      * stamp_ns was set. */
     uint64_t n_clusters;
-    uint64_t cap_ttl_ms; /* The shortest TTL of a pending renewal; 0 = unknown. */
+    uint64_t cap_ttl_ms;  /* The shortest TTL of a pending renewal; 0 = unknown. */
+    uint64_t own_ttl_ms;  /* ttl_ms without the margin; 0 = the same. */
+    uint64_t reserved_ms; /* The margin's grace period, which follows both deadlines above. */
 };
 
 /* Return the state to save. The lease must not be lost. */
