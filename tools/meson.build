@@ -122,6 +122,7 @@ holdfast = executable(
     'cli/setup/cert/identities.c',
     'cli/main.c',
     'cli/status/member_check.c',
+    'cli/status/mount_jobs.c',
     'cli/setup/members.c',
     'cli/term/async_stdout.c',
     'cli/core/preflight.c',

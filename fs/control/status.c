@@ -16,6 +16,7 @@
 #include "raftstore/wire/pack.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #define QUICK_MS  500u
 #define PAGE_MAX  1024u /* Sessions per query. */
@@ -104,11 +105,22 @@ static void add_session(const struct client_info *info, struct buf *out)
     line_u64(out, "session", info->session_id);
     line_text(out, "session_state", control_session_states[control_session_state(info)]);
     line_u64(out, "session_ttl_ms", info->session_ttl_ms);
+    line_u64(out, "session_grace_ms", info->session_grace_ms);
     line_u64(out, "session_remaining_ms",
              control_left_ns(info->session_deadline_boot_ns) / NS_PER_MS);
     if (info->session_id != 0)
         line_u64(out, "session_kept_ms_ago", now > heard ? (now - heard) / NS_PER_MS : 0);
     line_text(out, "jeopardy", info->jeopardy ? "yes" : "no");
+}
+
+static void
+add_job_options(const struct options *o, const struct client_info *info, struct buf *out)
+{
+    const char *lost = o->lost_freeze ? "freeze" : "none";
+    line_text(out, "lost", o->lost_signal != 0 ? sigabbrev_np(o->lost_signal) : lost);
+    line_text(out, "lost_scope", o->lost_only_renewed ? "renewed" : "all");
+    line_u64(out, "configured_session_ttl_ms", info->next_session_ttl_ms);
+    line_u64(out, "configured_grace_ms", o->grace_ms);
 }
 
 /* Append the text of `.holdfast/status`. The argument `status` is the connected node's response, or
@@ -147,6 +159,7 @@ static void status_text(struct control *c, const Hf__Status *status, struct buf 
     line_u64(out, "fcntl", n.locks[LOCK_OWNER_FCNTL]);
     line_u64(out, "waiters", n.waiting);
     line_u64(out, "commands_pending", info.n_pending);
+    add_job_options(fs->options, &info, out);
 }
 
 static void on_status(void *arg, const struct client_reply *reply)

@@ -31,8 +31,8 @@ static void on_deadline(void *arg, uint64_t boot_ns)
         heartbeat_send(&d->heartbeat);
 }
 
-/* The cluster keeps a session's locks only for the grace period that the session began with. */
-static void check_grace(struct daemon *d)
+/* A running session keeps the TTL and the grace period that it began with. */
+static void check_session(struct daemon *d)
 {
     struct client_info info = client_info(d->client);
     if (info.session_id != 0 && info.session_grace_ms != d->config->options->grace_ms)
@@ -41,6 +41,12 @@ static void check_grace(struct daemon *d)
             "cannot apply the new grace period to flock and fcntl locks: the mount's session keeps "
             "grace=%llums; when %s has no holders, stop the mount and start it again",
             (unsigned long long)info.session_grace_ms, d->config->dir);
+    if (info.session_id != 0 && info.session_ttl_ms != info.next_session_ttl_ms)
+        daemon_warn(
+            d,
+            "cannot apply the new session TTL to flock and fcntl locks: the mount's session keeps "
+            "session_ttl=%llums; when %s has no holders, stop the mount and start it again",
+            (unsigned long long)info.session_ttl_ms, d->config->dir);
 }
 
 static void open_socket(struct daemon *d)
@@ -64,7 +70,7 @@ static void on_mount_usable(void *arg)
     memcpy(d->fs.tls_periods, tls_context_periods(d->tls), sizeof d->fs.tls_periods);
     if (d->fs.mount_state.device == 0)
         mount_state_set_device(&d->fs, descriptors_device_of(d->config->dir));
-    check_grace(d);
+    check_session(d);
     if (proxy.listen_fd >= 0)
         d->proxy = proxy_open(&d->fs, &proxy);
     if (!daemon_is_restarted(d))

@@ -54,6 +54,31 @@ static void test_omitted_options_get_their_defaults(void **state)
     options_deinit(&o);
 }
 
+static void test_protect_sets_only_defaults(void **state)
+{
+    static const char *const overridden[] = {
+        "local /m -o protect,lost=HUP,grace=0,lost_scope=all,session_ttl=10s,ttl=30s",
+        "local /m -o lost=HUP,grace=0,lost_scope=all,session_ttl=10s,ttl=30s,files -o protect",
+    };
+    struct options o;
+    char *message;
+    (void)state;
+    assert_int_equal(parse("local /m -o protect", true, &o, &message), 0);
+    assert_true(o.lost_signal == SIGTERM && o.grace_ms == 5000 && o.lost_only_renewed);
+    assert_true(o.session_ttl_ms == 45000 && o.session_pace_ms == 10000);
+    assert_true(o.ttl_ms == 30000 && o.kept_ttl_ms == 60000);
+    options_deinit(&o);
+    assert_int_equal(parse("local /m -o protect,files", true, &o, &message), 0);
+    assert_int_equal(o.ttl_ms, 60000);
+    options_deinit(&o);
+    for (size_t i = 0; i < sizeof overridden / sizeof overridden[0]; i++) {
+        assert_int_equal(parse(overridden[i], true, &o, &message), 0);
+        assert_true(o.lost_signal == SIGHUP && o.grace_ms == 0 && !o.lost_only_renewed);
+        assert_true(o.session_ttl_ms == 10000 && o.ttl_ms == 30000 && o.kept_ttl_ms == 0);
+        options_deinit(&o);
+    }
+}
+
 static void test_arguments_from_mount_are_parsed(void **state)
 {
     struct options o;
@@ -324,6 +349,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_option_can_follow_a_path_in_a_file),
+        cmocka_unit_test(test_protect_sets_only_defaults),
         cmocka_unit_test(test_invocation_by_mount_is_detected),
         cmocka_unit_test(test_flags_differ_when_invoked_by_mount),
         cmocka_unit_test(test_omitted_options_get_their_defaults),

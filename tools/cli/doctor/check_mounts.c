@@ -6,6 +6,7 @@
 #include "tools/cli/doctor/doctor.h"
 #include "tools/cli/setup/host/mount_list.h"
 #include "tools/cli/setup/join/join.h"
+#include "tools/cli/status/mount_jobs.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -144,6 +145,16 @@ static bool check_text(struct doctor *d, const struct listed_mount *m, const cha
     return !cut_off;
 }
 
+static void check_jobs(struct doctor *d, const struct listed_mount *m, const char *status)
+{
+    struct mount_jobs jobs = mount_jobs_parse(status);
+    char *text = mount_jobs_describe(&jobs, m->dir), *warning = mount_jobs_warning(&jobs, m->dir);
+    if (text != NULL)
+        doctor_checked(d, text);
+    if (warning != NULL)
+        doctor_report(d, "mount-session", warning, xstrdup(MOUNT_JOBS_REMEDY));
+}
+
 /* Check an active mount.  Return: true if it responds and is connected. */
 static bool check_mount(struct doctor *d, const struct listed_mount *m, struct probe *probe)
 {
@@ -152,6 +163,8 @@ static bool check_mount(struct doctor *d, const struct listed_mount *m, struct p
     enum probe_result result = probe_finish(probe, &text, &error);
     bool fine = result == PROBE_FINE && check_text(d, m, text);
     doctor_checked(d, xasprintf("the mount %s", m->dir));
+    if (result == PROBE_FINE)
+        check_jobs(d, m, text);
     free(text);
     if (!fine && d->cli->mount != NULL && strcmp(d->cli->mount, m->dir) == 0)
         d->cli->mount = NULL; /* Using this mount would hang the cluster checks too. */

@@ -1,5 +1,6 @@
 /* `holdfast status`: prints the status of every node as a table, as JSON or as a health check. */
 #include "tools/cli/status/status.h"
+#include "tools/cli/status/mount_jobs.h"
 #include "tools/cli/status/query_nodes.h"
 #include "tools/cli/status/wrap.h"
 
@@ -86,6 +87,7 @@ struct mount_status {
     uint64_t restarts;
     bool is_local; /* The mount has an embedded store instead of a cluster. */
     struct tls_validity periods[TLS_PARTS];
+    struct mount_jobs jobs;
 };
 
 static void parse_period(char *line, struct tls_validity periods[TLS_PARTS])
@@ -110,6 +112,7 @@ static bool read_mount(const struct cli *cli, struct mount_status *ret)
     if (text_file_read(path, MOUNT_STATUS_BYTES_MAX, &text) == 0) {
         buf_add(&text, "", 1);
         char *rest = (char *)text.data, *line;
+        ret->jobs = mount_jobs_parse(rest);
         while ((line = strsep(&rest, "\n")) != NULL)
             if (strncmp(line, "version=", 8) == 0)
                 (void)snprintf(ret->version, sizeof ret->version, "%s", line + 8);
@@ -134,6 +137,13 @@ static void add_mount(const struct cli *cli, json_t *o)
     json_set(mount, "directory", text_json(bytes_str(cli->found)));
     json_set(mount, "version", text_json(bytes_str(m.version)));
     json_set_number(mount, "restarts", m.restarts);
+    if (m.jobs.lost[0] != '\0') {
+        json_set(mount, "lost", text_json(bytes_str(m.jobs.lost)));
+        json_set_number(mount, "session_ttl_ms", m.jobs.ttl_ms);
+        json_set_number(mount, "session_grace_ms", m.jobs.grace_ms);
+        json_set_number(mount, "configured_session_ttl_ms", m.jobs.configured_ttl_ms);
+        json_set_number(mount, "configured_grace_ms", m.jobs.configured_grace_ms);
+    }
     json_set(o, "mount", mount);
 }
 
@@ -145,6 +155,14 @@ static void print_mount(const struct cli *cli)
                       m.version, m.restarts);
     if (m.is_local)
         print_wrapped("%s is a local mount: its locks are not shared with other hosts", cli->found);
+    char *jobs = mount_jobs_describe(&m.jobs, cli->found);
+    char *warning = mount_jobs_warning(&m.jobs, cli->found);
+    if (jobs != NULL)
+        print_wrapped("%s", jobs);
+    if (warning != NULL)
+        print_wrapped("%s: " MOUNT_JOBS_REMEDY, warning);
+    free(jobs);
+    free(warning);
 }
 
 /* ---- The cluster ----------------------------------------------------------------------------- */
