@@ -85,7 +85,7 @@ static void add_lease(struct holders *h, const Saved__Lease *m)
     bool capped = m->cap_boot_ns != 0 && m->cap_boot_ns < m->until_boot_ns;
     struct holder lease = {
         .deadline_boot_ns = capped ? m->cap_boot_ns : m->until_boot_ns,
-        .grace_ms = m->grace_ms,
+        .grace_ms = m->grace_ms + m->reserved_ms,
         .kind = is_auto_renewed(m) ? HOLDER_KEPT_LEASE : HOLDER_LEASE,
         .job = {.token = m->token,
                 .origin = saved_job_origin(m->origin),
