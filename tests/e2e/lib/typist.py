@@ -40,7 +40,7 @@ class Typist:
 
 def commands(said):
     """Extract the commands that the output tells the user to run on other machines."""
-    return re.findall(r"^    (holdfast cluster join \S+(?: --standby)?)$", said, re.M)
+    return re.findall(r"^    (holdfast cluster join (?:--protect )?\S+(?: --standby)?)$", said, re.M)
 
 
 def roles(typist, host):

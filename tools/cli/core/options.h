@@ -88,6 +88,7 @@ struct cli_setup_options {
     bool list;                 /* invite --list: list the unexpired join tokens. */
     const char *end;           /* ID of the join token to revoke. */
     bool standby;              /* join --standby: join as a non-voting node. */
+    bool protect;              /* create, join: give the mount the option `protect`. */
     bool yes;                  /* take-over --yes: skip the confirmation prompt. */
     /* take-over --wait: time to wait for the old cluster's locks to expire. */
     uint64_t wait_ms;

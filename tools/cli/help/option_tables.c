@@ -303,6 +303,8 @@ const struct option_row create_options[] = {
     {"cert-lifetime", "DURATION", "issue certificates for this long (825d)", OPTION_DURATION,
      FIELD(setup.cert_lifetime_ms), CERT_LIFETIME_MS_MIN, CERT_LIFETIME_MS_MAX,
      "not a duration from 1m to 825d"},
+    {"protect", NULL, "stop a job on this host before its lock moves", OPTION_FLAG,
+     FIELD(setup.protect)},
     {0},
 };
 
@@ -311,6 +313,8 @@ const struct option_row join_options[] = {
     {"port", "N", "use port N for Raft, N+100 for clients (7000)"},
     {"standby", NULL, "join as a non-voter, e.g. in another region", OPTION_FLAG,
      FIELD(setup.standby)},
+    {"protect", NULL, "stop a job on this host before its lock moves", OPTION_FLAG,
+     FIELD(setup.protect)},
     {0},
 };
 

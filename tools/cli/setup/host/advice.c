@@ -331,8 +331,9 @@ char *advice_new_key(enum identity_kind kind)
     struct buf out = BUF_INIT;
     bool is_mount = kind == IDENTITY_MOUNT;
     const char *conf = is_mount ? HOST_MOUNT_CONF : HOST_GATEWAY_CONF;
-    /* An edited configuration stays, because the jobs may rely on its `lost=`. */
-    bool moves_conf = is_mount ? host_mount_config_is_generated() : exists(conf);
+    /* A configuration with further options stays, because the jobs may rely on them. */
+    bool moves_conf =
+        is_mount ? host_mount_config_is_generated() && !host_mount_has_protect() : exists(conf);
     if (kind == IDENTITY_NODE)
         return advice_join_again();
     buf_printf(&out, "stop the programs that use the %s, and move its key%s away:" ADVICE_RUN,

@@ -213,8 +213,13 @@ bool host_data_swap_done(void);
 
 /* Mount Holdfast on /locks, now and, with systemd, at every boot.  An idle local mount is replaced.
  *
- * @source: comma-separated client addresses of the nodes. */
-int host_mount(const char *source);
+ * @source: comma-separated client addresses of the nodes.
+ * @adds_protect: add `protect` to the configuration if it is missing.  A running mount is then
+ * mounted again, so it must be idle. */
+int host_mount(const char *source, bool adds_protect);
+
+/* Return true if the mount's line in /etc/fstab, or else its configuration, has `protect`. */
+bool host_mount_has_protect(void);
 
 bool host_is_mounted(void);
 

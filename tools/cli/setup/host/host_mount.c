@@ -6,6 +6,7 @@
 
 #include "raftstore/base/durable_file.h"
 #include "raftstore/base/text_file.h"
+#include "raftstore/options/config_file.h"
 
 #include <errno.h>
 #include <mntent.h>
@@ -18,6 +19,7 @@
 #define FILE_BYTES_MAX 65536u
 #define HEAD           "# The locks on " HOST_MOUNT_POINT ": see holdfast.conf(5).\nsource "
 #define TAIL           "\ntls " HOST_MOUNT_TLS "\n"
+#define PROTECT        "protect"
 
 /* Read the node addresses from the mount's generated configuration.
  *
@@ -32,7 +34,7 @@ static char *read_source(void)
         memcmp(old.data, HEAD, head) == 0) {
         buf_add(&old, "", 1);
         char *begin = (char *)old.data + head, *tail = strchr(begin, '\n');
-        if (tail != NULL && strcmp(tail, TAIL) == 0) {
+        if (tail != NULL && (strcmp(tail, TAIL) == 0 || strcmp(tail, TAIL PROTECT "\n") == 0)) {
             *tail = '\0';
             source = xstrdup(begin);
         }
@@ -41,12 +43,14 @@ static char *read_source(void)
     return source;
 }
 
-static bool is_in_fstab(void)
+/* @option: a mount option that the line must have; NULL = any line for a cluster's mount. */
+static bool is_in_fstab(const char *option)
 {
     bool found = false;
     FILE *f = setmntent("/etc/fstab", "re");
     for (const struct mntent *m; f != NULL && !found && (m = getmntent(f)) != NULL;)
         found = strcmp(m->mnt_fsname, "local") != 0 &&
+                (option == NULL || hasmntopt(m, option) != NULL) &&
                 (strcmp(m->mnt_dir, HOST_MOUNT_POINT) == 0 ||
                  strcmp(m->mnt_dir, HOST_MOUNT_POINT "/") == 0) &&
                 (strcmp(m->mnt_type, "holdfast") == 0 || strcmp(m->mnt_type, "fuse.holdfast") == 0);
@@ -68,7 +72,7 @@ int host_mount_check(const char *source)
             " is a mount of another cluster (%s), or does not respond.  Stop the programs "
             "that use it, unmount it, remove it from /etc/fstab or " HOST_MOUNT_CONF ", and retry",
             mounted);
-    else if (generated == NULL && !is_remote && is_in_fstab())
+    else if (generated == NULL && !is_remote && is_in_fstab(NULL))
         code = cli_fail(EXIT_REFUSED,
                         "/etc/fstab has a line for " HOST_MOUNT_POINT
                         ", which could mount another cluster at the next boot.  "
@@ -153,14 +157,44 @@ static int adopt_running_mount(bool may_have_new_key)
     pid_t pid = may_have_new_key ? service_pid(SERVICE_MOUNT) : 0;
     if (pid != 0)
         (void)kill(pid, SIGHUP);
-    if (!host_has_systemd() || is_in_fstab() ||
+    if (!host_has_systemd() || is_in_fstab(NULL) ||
         service_control(SERVICE_MOUNT, "is-enabled", NULL) ||
         service_control(SERVICE_MOUNT, "enable", NULL))
         return EXIT_DONE;
     return cli_fail(EXIT_OS, "cannot enable holdfast-mount@locks: fix the error above and retry");
 }
 
-int host_mount(const char *source)
+static bool config_has_protect(void)
+{
+    AUTO(config_file_deinit) struct config_file config = {0};
+    AUTO_FREE char *message = NULL;
+    (void)config_file_read_mount(HOST_MOUNT_CONF, &config, &message); /* An error gives no lines. */
+    for (unsigned i = 0; i < config.n_lines; i++)
+        if (strcmp(config.lines[i].name, PROTECT) == 0)
+            return true;
+    return false;
+}
+
+bool host_mount_has_protect(void)
+{
+    return is_in_fstab(NULL) ? is_in_fstab(PROTECT) : config_has_protect();
+}
+
+/* A running session keeps its TTL, so the mount must stop.  It stops before the file changes,
+ * because a retry after a refusal must not conclude from the file that the option is in effect. */
+static int add_protect(void)
+{
+    if (is_in_fstab(NULL) || (host_is_mounted() && service_pid(SERVICE_MOUNT) == 0))
+        return cli_fail(EXIT_REFUSED, "cannot apply --protect: " HOST_MOUNT_POINT
+                                      " is not mounted from " HOST_MOUNT_CONF
+                                      ".  Add 'protect' to its options in /etc/fstab or in its "
+                                      "mount command, mount it again, and retry without --protect");
+    if (host_is_mounted())
+        RETURN_IF_FAILED(host_unmount_idle("apply --protect"));
+    return host_complete_config(HOST_MOUNT_CONF, PROTECT "\n");
+}
+
+int host_mount(const char *source, bool adds_protect)
 {
     RETURN_IF_FAILED(local_mount_retire());
     if (source != NULL)
@@ -171,6 +205,8 @@ int host_mount(const char *source)
         RETURN_IF_FAILED(host_complete_config(HOST_MOUNT_CONF, text));
     }
     RETURN_IF_FAILED(host_make_dir(HOST_MOUNT_POINT, 0755));
+    if (adds_protect && !host_mount_has_protect())
+        RETURN_IF_FAILED(add_protect());
     if (source != NULL && runs_under_old_name())
         RETURN_IF_FAILED(host_unmount_idle("give the mount its new name"));
     return host_is_mounted() ? adopt_running_mount(source != NULL) : start_mount();
@@ -222,7 +258,7 @@ void host_mount_remove_config(void)
 
 static void write_source(const char *source)
 {
-    char *text = xasprintf(HEAD "%s" TAIL, source);
+    char *text = xasprintf(HEAD "%s" TAIL "%s", source, config_has_protect() ? PROTECT "\n" : "");
     int rv = durable_file_replace(HOST_MOUNT_CONF, bytes_str(text), 0644, NULL);
     if (rv < 0)
         (void)cli_fail(EXIT_DONE,

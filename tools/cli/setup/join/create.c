@@ -134,7 +134,7 @@ static int invite(const struct cli *cli,
         json_t *one = NULL;
         RETURN_IF_FAILED(invite_make(opt, node, kinds[i], "", &one));
         if (!cli->json)
-            invite_print(one);
+            invite_print(one, opt->protect || host_mount_has_protect());
         (void)json_array_append_new(ret_list, one);
     }
     return invite_serve();
@@ -146,8 +146,9 @@ int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n
     AUTO(host_node_deinit) struct host_node node = {0};
     (void)words;
     if (n != 1)
-        return cli_fail(EXIT_USAGE,
-                        "usage: holdfast cluster create [--name HOST] [--port N] [--for DURATION]");
+        return cli_fail(
+            EXIT_USAGE,
+            "usage: holdfast cluster create [--name HOST] [--port N] [--for DURATION] [--protect]");
     RETURN_IF_FAILED(host_need_root("cluster create"));
     (void)umask(022); /* The services run as other users, and must read the new files. */
     RETURN_IF_FAILED(local_mount_need_idle());
@@ -167,14 +168,18 @@ int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n
     bool was_complete = is_complete();
     json_auto_t *invitations = json_array();
     RETURN_IF_FAILED(host_start_node(&node));
-    int mounted = host_mount(node.clients); /* Other hosts can join even if this mount fails. */
+    /* Other hosts can join even if this mount fails. */
+    int mounted = host_mount(node.clients, opt->protect);
     RETURN_IF_FAILED(cert_enable_renewal(cli));
     if (!cli->json)
         (void)printf("The cluster is running, with this host as node %" PRIu64 ".%s\n", node.id,
                      mounted == EXIT_DONE ? "  Its locks are in " HOST_MOUNT_POINT "." : "");
     if (!cli->json && !was_complete)
-        (void)printf("By default, a partitioned host's jobs keep running; the mount options "
-                     "lost=TERM,grace=5s,lost_scope=renewed stop them.\n");
+        (void)puts(
+            host_mount_has_protect()
+                ? "By default, 'protect' stops a job after about 45 s without the cluster, and its "
+                  "locks move after 50 s."
+                : "By default, a partitioned host's jobs keep running; --protect stops them.");
     if (!was_complete)
         RETURN_IF_FAILED(invite(cli, opt, &node, invitations));
     else if (!cli->json)

@@ -223,7 +223,7 @@ static int start_services(struct cli *cli,
             node->id);
     RETURN_IF_FAILED(host_start_node(node));
     RETURN_IF_FAILED(become_member(cli, node, promotes, &votes));
-    RETURN_IF_FAILED(host_mount(node->clients));
+    RETURN_IF_FAILED(host_mount(node->clients, opt->protect));
     if (!cli->json)
         print_node(node, votes);
     if (cli->json)
