@@ -5,6 +5,9 @@
 # The inventory has the groups holdfast_nodes, holdfast_mounts and holdfast_gateways. A gateway serves HTTPS under its
 # inventory name; run `holdfast gateway add-user NAME` on it for a password.
 #
+# With the variable holdfast_protect=true, a host stops its jobs before their locks move (`--protect` in holdfast(1)).
+# A host that has already joined must not be using /locks when it gets the option. Unsetting the variable removes nothing.
+#
 # `--limit HOST` adds or reinstalls one host. The nodes are examined even if they are outside the limit.
 #
 # Tasks that see a join token or a password have no_log. The rescue task shows only their error messages.
@@ -62,7 +65,8 @@
       when: members | length == 0 and inventory_hostname == first_node and not ansible_check_mode
       block:
         - name: Run holdfast cluster create
-          ansible.builtin.command: holdfast cluster create --for 1s --json  # Its own tokens are not needed.
+          ansible.builtin.command: >-  # Its own tokens are not needed.
+            holdfast cluster create --for 1s --json {{ '--protect' if holdfast_protect | default(false) | bool else '' }}
           register: created
           changed_when: created.rc == 0 and (created.stdout | from_json).changed
           no_log: true
@@ -81,14 +85,21 @@
   tasks: &join
     # The output has the state, the session of the host's mount, its name and its addresses, one on each line.
     - name: Check whether the host has to join
+      vars: &protect
+        protect_option: "{{ '--protect' if identity == 'mount' and holdfast_protect | default(false) | bool else '' }}"
       ansible.builtin.shell: |
+        lacks_protect() {
+            [ -n "{{ protect_option }}" ] &&
+                ! grep -Eqs '^([^#]*,)?\s*protect\s*($|[,#])' /etc/holdfast/mounts/locks.conf &&
+                ! findmnt --fstab --options protect /locks >/dev/null
+        }
         if [ ! -e /etc/holdfast/tls-{{ identity }}/tls.key ]; then echo new
         elif [ ! -e /etc/holdfast/{{ directory }}/renewal.json ]; then echo incomplete
         else
             case $(holdfast doctor --json) in
             *'has the identity {{ identity }}/'*) echo new ;;
             *'"not-enabled"'*) echo incomplete ;;
-            *) echo joined ;;
+            *) if lacks_protect; then echo incomplete; else echo joined; fi ;;
             esac
         fi
         timeout 5 grep -s ' own=yes ' /locks/.holdfast/sessions | cut -d ' ' -f 1 | grep . || echo session=none
@@ -134,8 +145,9 @@
           no_log: true
 
         - name: Run holdfast cluster join
+          vars: *protect
           ansible.builtin.command:
-            cmd: holdfast cluster join - --json
+            cmd: holdfast cluster join - --json {{ protect_option }}
             stdin: "{{ (invited.stdout | from_json).invitations[0].word }}"
           register: joined
           changed_when: joined.rc == 0 and (joined.stdout | from_json).changed

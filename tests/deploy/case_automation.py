@@ -20,6 +20,7 @@ E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
 EXAMPLES = Path(E2E, "../../packaging/automation").resolve()
 HOSTS = ["a", "b", "c", "web1", "web2", "gw"]
 INVENTORY = "[holdfast_nodes]\na\nb\nc\n[holdfast_mounts]\nweb1\nweb2\n[holdfast_gateways]\ngw\n"
+PLAY = "LC_ALL=C.UTF-8 ansible-playbook -vvv -i inventory /root/playbook.yml"
 CONFIG = """[defaults]
 interpreter_python = /usr/bin/python3
 remote_user = root
@@ -35,13 +36,24 @@ def playbook_is_idempotent_and_logs_no_token(op):
     control.write("/root/inventory", INVENTORY)
     control.write("/root/ansible.cfg", CONFIG)
     control.write("/root/ssh", SSH, 0o755)
-    command = "LC_ALL=C.UTF-8 ansible-playbook -vvv -i inventory " + control.copy(EXAMPLES / "playbook.yml", "/root")
-    first, second = op.type("spare", command), op.type("spare", command)
+    control.copy(EXAMPLES / "playbook.yml", "/root")
+    for host in "a", "web1", "gw":
+        control.write(f"/root/host_vars/{host}", "holdfast_protect: true\n")
+    first, second = op.type("spare", PLAY), op.type("spare", PLAY)
     equal(re.findall(r" changed=(\d+) ", second), ["0"] * len(HOSTS), "the changes of the second run")
     equal(re.findall(r":7101/\w{8}", first + second), [], "tokens in the log")
     equal(roles(op, "a"), dict.fromkeys((1, 2, 3), "voter"), "the nodes")
     op.type("web1", "flock /locks/job ssh web2 flock -n -E 42 /locks/job true", 42)
     op.type("gw", "curl -fs --cacert /etc/holdfast/tls-gateway/ca.crt https://gw:8443/readyz")
+
+
+def playbook_protects_only_the_selected_hosts(op: Operator) -> None:
+    def protected() -> list[str]:
+        return [host for host in HOSTS if op.type(host, "grep -sx protect /etc/holdfast/mounts/locks.conf || true")]
+
+    equal(protected(), ["a", "web1"], "the protected hosts")
+    op.type("spare", PLAY + " -e holdfast_protect=true --limit b,web2")
+    equal(protected(), ["a", "b", "web1", "web2"], "the protected hosts after a later run")
 
 
 def example_matches_the_schema(t):
@@ -93,6 +105,7 @@ def main(t):
     with Machines(t, [*HOSTS, "spare"]) as machines:
         op = Operator(t, machines)
         playbook_is_idempotent_and_logs_no_token(op)
+        playbook_protects_only_the_selected_hosts(op)
         instances_join_lock_and_vanish(op, 50)
         one_command_lets_the_rotation_finish(op, 50)
 

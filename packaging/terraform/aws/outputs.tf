@@ -42,5 +42,5 @@ output "next" {
 
 locals {
   source = join(",", [for m in ["a", "b", "c"] : "${local.address[m]}:7100"])
-  fstab  = "${local.source} /locks holdfast tls=/etc/holdfast/tls,_netdev 0 0"
+  fstab  = "${local.source} /locks holdfast tls=/etc/holdfast/tls,${var.protect ? "protect," : ""}_netdev 0 0"
 }

@@ -75,6 +75,12 @@ variable "endpoints" {
   default     = true
 }
 
+variable "protect" {
+  description = "Add the mount option protect to the fstab output, so that a partitioned host stops its jobs before their locks move."
+  type        = bool
+  default     = false
+}
+
 variable "instance_type" {
   description = "Type of the machines."
   type        = string

@@ -35,6 +35,7 @@ output "kustomization" {
     certificates_client_id = azurerm_user_assigned_identity.certificates.client_id
     gateway_client_id      = local.gateway_client_id
     trace_ratio            = var.trace_ratio
+    protect                = var.protect
     connection_string      = azurerm_application_insights.holdfast.connection_string
   })
 }

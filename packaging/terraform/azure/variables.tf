@@ -98,6 +98,12 @@ variable "trace_ratio" {
   }
 }
 
+variable "protect" {
+  description = "Add the mount option protect.  A job then survives an outage of 35 s instead of 6 s, and a failed host's locks move after 50 s instead of 15 s.  A running mount keeps its timing until its host reboots or its pod is deleted."
+  type        = bool
+  default     = false
+}
+
 variable "gateway_client_id" {
   description = "Client id of the app registration for which gateways take access tokens (holdfast-gateway(8), Entra ID).  null: one is made, which needs the right to register applications."
   type        = string

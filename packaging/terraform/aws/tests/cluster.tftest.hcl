@@ -253,6 +253,25 @@ run "machines_that_the_packages_are_not_for" {
   expect_failures = [aws_instance.machine["a"], aws_instance.machine["b"], aws_instance.machine["c"]]
 }
 
+run "fstab_omits_protect_by_default" {
+  command = plan
+  assert {
+    condition     = endswith(output.fstab, " tls=/etc/holdfast/tls,_netdev 0 0")
+    error_message = "The fstab line is ${output.fstab}."
+  }
+}
+
+run "protect_is_added_to_fstab" {
+  command = plan
+  variables {
+    protect = true
+  }
+  assert {
+    condition     = endswith(output.fstab, " tls=/etc/holdfast/tls,protect,_netdev 0 0")
+    error_message = "The fstab line is ${output.fstab}."
+  }
+}
+
 run "bad_input" {
   command = plan
   variables {

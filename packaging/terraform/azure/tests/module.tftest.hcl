@@ -145,6 +145,23 @@ run "with_an_app_registration_that_is_there" {
   }
 }
 
+run "mounts_keep_their_timing_by_default" {
+  assert {
+    condition     = !strcontains(output.kustomization, "protect")
+    error_message = "The mounts have the option protect."
+  }
+}
+
+run "protect_is_added_to_the_mounts" {
+  variables {
+    protect = true
+  }
+  assert {
+    condition     = flatten([for p in yamldecode(output.kustomization).patches : yamldecode(p.patch)[*].value if p.target.name == "holdfast-mount"]) == ["-o", "protect"]
+    error_message = "The mounts lack the option protect."
+  }
+}
+
 run "bad_input_is_refused" {
   command = plan
   variables {
