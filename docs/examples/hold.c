@@ -1,5 +1,5 @@
 /* Hold a lock while the work runs.
- * Mount with lost=TERM,grace=5s,lost_scope=renewed to stop the work after a loss. */
+ * Mount with `protect` to stop the work after a loss. */
 #include <errno.h>
 #include <pthread.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-// Hold a lock while the work runs. Mount with lost=TERM,grace=5s,lost_scope=renewed to stop it after a loss.
+// Hold a lock while the work runs. Mount with `protect` to stop it after a loss.
 import { once } from "node:events";
 import { close, fsync, readFile } from "node:fs";
 import { promisify } from "node:util";

@@ -1,4 +1,4 @@
-// Hold a lock while the work runs. Mount with lost=TERM,grace=5s,lost_scope=renewed to stop it after a loss.
+// Hold a lock while the work runs. Mount with `protect` to stop it after a loss.
 use std::fs::File;
 use std::io::{self, Read};
 

@@ -41,7 +41,7 @@ FAST_LANGUAGES = ("c", "sh", "py", "mjs", "pl")
 MAIN_THREAD = ("hold.pl", "hold.py", "hold.rb")
 FORKS = (*MAIN_THREAD, "hold.c", "hold.php")
 TIMEOUTS = (*FORKS, "Hold.java")  # The other runtimes cannot interrupt a call that waits.
-LOST_OPTIONS = "lost=TERM,grace=5s,lost_scope=renewed"
+LOST_OPTIONS = "protect"
 
 
 @dataclass
@@ -179,4 +179,4 @@ def check_complete(table):
         check(any(block in row.code or textwrap.indent(block, "    ") in row.code for row in table),
               f"this block of {GUIDE} is in no tested example; copy it from docs/examples:\n{block}")
     for path in ROOT / GUIDE, ROOT / ELECTION, *EXAMPLES.glob("[hH]old.*"):
-        check(LOST_OPTIONS in path.read_text(), f"{path} does not name the options {LOST_OPTIONS}")
+        check(f"`{LOST_OPTIONS}`" in path.read_text(), f"{path} does not name the option {LOST_OPTIONS}")
