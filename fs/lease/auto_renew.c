@@ -199,13 +199,10 @@ void auto_renew_lock_changed(struct lease *h)
     lease_changed(h);
     if (h->state == LEASE_ENDED || h->holder != NULL || h->succession != NULL)
         return;
-    if (h->is_unheld && !lease_is_locked(h)) {
+    if (h->is_unheld && !lease_is_locked(h))
         release_unheld(h);
-        return;
-    }
-    client_lease_keep(h->deadline, lease_is_locked(h));
-    if (!lease_is_locked(h) && h->state == LEASE_LIVE)
-        client_lease_drop_margin(h->deadline);
+    else
+        client_lease_keep(h->deadline, lease_is_locked(h));
 }
 
 void auto_renew_stop(struct lease *h)

@@ -25,7 +25,6 @@ struct client_lease {
     struct lease_ttl ttl;
     struct lease_ttl requested; /* The latest request for a TTL, until the cluster reports it. */
     struct client_lease_margin margin;
-    bool drops_margin; /* See client_lease_drop_margin(). */
     uint64_t grace_ms; /* Grace period, already subtracted from the TTL and the deadlines. */
     uint64_t deadline_boot_ns; /* See capped_deadline(); 0 = lost. */
     uint64_t until_boot_ns;    /* Deadline according to the latest grant or renewal. */
@@ -62,7 +61,7 @@ struct lease_renewal {
     /* The lease's count of renewals with an unknown outcome when this one was sent.  If that count
      * has grown since, `resolves_uncertainty` no longer applies. */
     uint64_t n_uncertain;
-    bool sets_ttl; /* The renewal adds or removes the margin. */
+    bool sets_ttl; /* The renewal adds the margin. */
     uint64_t token;
     uint8_t *path; /* Owned copy, set when the lease is lost; otherwise NULL. */
     size_t path_bytes;
@@ -169,15 +168,13 @@ static struct lease_ttl with_margin(const struct client_lease *l, uint64_t own_m
     return (struct lease_ttl){MIN(ms + m->grace_ms, LOCK_TTL_MS_MAX), own_ms, m->grace_ms};
 }
 
-/* Return true if a renewal must add or remove the margin.  That waits for pending changes of the
+/* Return true if a renewal must add the margin.  That waits for pending changes of the
  * TTL, which it would overwrite. */
 static bool needs_new_ttl(const struct client_lease *l, bool keep)
 {
     bool is_own = l->ttl.total_ms == l->ttl.own_ms;
-    if (l->n_announced > 0)
+    if (l->n_announced > 0 || !keep)
         return false;
-    if (!keep)
-        return l->drops_margin && !is_own;
     return l->ttl.reserved_ms < l->margin.grace_ms ||
            (is_own && l->ttl.own_ms == l->margin.default_ttl_ms &&
             l->ttl.own_ms < l->margin.kept_ttl_ms);
@@ -197,14 +194,9 @@ static void take_ttl(struct client_lease *l, uint64_t ttl_ms)
     }
 }
 
-static bool wants_renewal(const struct client_lease *l)
-{
-    return l->keep || needs_new_ttl(l, false);
-}
-
 static void schedule_renewal(struct client_lease *l, uint64_t in_ms)
 {
-    if (wants_renewal(l) && l->deadline_boot_ns != 0 && l->renewal == NULL)
+    if (l->keep && l->deadline_boot_ns != 0 && l->renewal == NULL)
         boot_timer_set(&l->client->timers, &l->renew, client_after_ms(l->client, in_ms));
     else
         boot_timer_stop(&l->client->timers, &l->renew);
@@ -378,8 +370,6 @@ static void on_renewed(void *arg, const struct client_result *r)
 static void on_renew(struct boot_timer *t)
 {
     struct client_lease *l = t->arg;
-    if (!wants_renewal(l))
-        return;
     struct lease_renewal *n = xcalloc(1, sizeof *n);
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path = {l->path_bytes, l->path};
@@ -453,20 +443,12 @@ void client_lease_set_margin(struct client_lease *l, struct client_lease_margin 
 {
     l->margin = margin;
     struct lease_ttl ttl = with_margin(l, l->ttl.own_ms);
-    if (l->cap_boot_ns != 0 && l->cap_ttl_ms == ttl.total_ms)
+    if (l->cap_boot_ns != 0 && l->cap_ttl_ms == ttl.total_ms) {
         l->requested = ttl; /* The previous process has requested the margin. */
+        l->cap_reserved_ms = ttl.reserved_ms;
+    }
     if (needs_new_ttl(l, l->keep))
         schedule_renewal(l, 0);
-}
-
-void client_lease_drop_margin(struct client_lease *l)
-{
-    l->drops_margin = true;
-    if (l->deadline_boot_ns != 0 && l->ttl.reserved_ms != 0 && l->ttl.total_ms == l->ttl.own_ms) {
-        l->ttl.reserved_ms = 0;
-        set_deadline(l);
-    }
-    schedule_renewal(l, 0);
 }
 
 uint64_t client_lease_request_ttl(struct client_lease *l, uint64_t ttl_ms, bool will_keep)
@@ -535,7 +517,6 @@ void client_lease_free(struct client_lease *l)
 void client_lease_keep(struct client_lease *l, bool keep)
 {
     reorder(l, l->deadline_boot_ns, keep);
-    l->drops_margin = false;
     schedule_renewal(l, 0);
 }
 

@@ -39,8 +39,9 @@ void client_lease_reserve_grace(struct client_lease *l);
  * @grace_ms: the reserved grace period, or the lease's lock-delay. */
 uint64_t client_lease_grace_end_boot_ns(const struct client_lease *l, uint64_t grace_ms);
 
-/* Extra TTL that a lease has only while it is auto-renewed.  A renewal cannot add a lock-delay, so
- * a lease that was acquired without one gets its grace period in this way. */
+/* Extra TTL that a lease gets when auto-renewal starts.  A renewal cannot add a lock-delay, so
+ * a lease that was acquired without one gets its grace period in this way.  Only a new TTL of the
+ * holder removes the margin, because another client with the token may rely on the reported expiry. */
 struct client_lease_margin {
     uint64_t grace_ms; /* Added to the TTL.  The loss is reported this long before the expiry. */
     uint64_t default_ttl_ms, kept_ttl_ms; /* The second replaces the first, unless it is 0. */
@@ -48,9 +49,6 @@ struct client_lease_margin {
 
 /* Set the margin.  Auto-renewal requests it whenever the lease lacks it. */
 void client_lease_set_margin(struct client_lease *l, struct client_lease_margin margin);
-
-/* Restore the holder's own TTL with one more renewal.  Call after disabling auto-renewal. */
-void client_lease_drop_margin(struct client_lease *l);
 
 /* Return the TTL to send in a renewal, including any margin.  Unless the result is 0, which keeps
  * the current TTL, the caller must pass it to client_lease_shorten().

@@ -33,11 +33,7 @@ def test_throttle_is_free_after_its_ttl() -> None:
     with racing("protect,grace=10m,ttl=1h", "") as race:
         a, b = race.hosts()
         attempt(os.write, a.open("plain", EXCL), b"renew 300ms\n")
-        fcntl.flock(fd := a.open("locked", EXCL), fcntl.LOCK_EX)  # As .NET does for every write.
-        os.write(fd, b"renew %dms\n" % SHORT_TTL_MS)
-        fcntl.flock(fd, fcntl.LOCK_UN)
-        for name in "plain", "locked":
-            wait_for(f"the expiry of {name}", 60, lambda: attempt(b.open, name, EXCL) == "ok")
+        wait_for("the expiry", 60, lambda: attempt(b.open, "plain", EXCL) == "ok")
 
 
 def test_keep_extends_the_ttl_once() -> None:
@@ -58,7 +54,7 @@ def test_keep_extends_the_ttl_once() -> None:
                       ("autorenew", 60000, 60000)))
 
 
-def test_unlock_restores_the_ttl() -> None:
+def test_only_the_holder_shortens_the_ttl_after_an_unlock() -> None:
     with racing("protect", "", mount_class=DefaultTtlMount) as race:
         a, b = race.hosts()
         os.write(fd := a.open("job", EXCL), b"renew\n")
@@ -68,7 +64,10 @@ def test_unlock_restores_the_ttl() -> None:
         assert ttl_ms(b.path("job")) == 105000
         crash(race.mounts[0])
         fcntl.flock(fd, fcntl.LOCK_UN)
-        wait_ttl(b.path("job"), 100000)
+        race.settle()
+        assert ttl_ms(b.path("job")) == 105000
+        os.write(fd, b"renew 100s\n")
+        assert ttl_ms(b.path("job")) == 100000
 
 
 def test_delayed_extension_does_not_replace_a_later_ttl() -> None:
