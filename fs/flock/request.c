@@ -80,6 +80,8 @@ void lock_request_restart(struct lock_request *r)
     struct lock_owner *l = owner_for(r->handle, &r->want, old->kernel_owner);
     lock_request_join(
         r, l != NULL ? l : lock_owner_new(r->handle, r->want.kind, old->kernel_owner, r->process));
+    if (l == NULL)
+        r->lock_owner->is_unlocked = old->is_unlocked;
     lock_owner_unref(old);
     if (flock_may_begin(r->lock_owner))
         lock_request_begin(r);

@@ -20,8 +20,7 @@ struct member {
     struct saved saved;      /* Must be first. */
     struct stop_order order; /* Its signal is 0 unless the state is WAITING. */
     enum member_state state;
-    uint64_t unknown_boot_ns;   /* See stopping_await_unknown(); otherwise 0. */
-    uint64_t n_queued_at_leave; /* No search up to this number makes it a holder again. */
+    uint64_t unknown_boot_ns; /* See stopping_await_unknown(); otherwise 0. */
     struct stopping_job *job;
     LIST_ENTRY(member) link;
     UT_hash_handle hh;

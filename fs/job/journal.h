@@ -17,7 +17,7 @@
 enum member_role {
     ROLE_MEMBER,
     ROLE_HOLDER, /* It is a member only as the holder of flock or fcntl locks. */
-    ROLE_NONE,   /* It has given those up, so the order cancels the earlier ones. */
+    ROLE_NONE,   /* It has given those up, and has left the job. */
 };
 
 /* An order to stop one process. */

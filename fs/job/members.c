@@ -78,24 +78,11 @@ void member_set_state(struct stopping *s, struct member *m, enum member_state st
     saved_changed(s->saved, &m->saved);
 }
 
-static void member_leave(struct stopping *s, struct member *m)
-{
-    if (m->order.role != ROLE_HOLDER) /* The mount's other process has found it in another role. */
-        return;
-    m->order.role = ROLE_NONE;
-    m->n_queued_at_leave = s->n_queued;
-    member_set_state(s, m, MEMBER_DONE);
-}
-
 void member_apply(struct stopping *s, const struct stop_order *order)
 {
     members_join(s, order->job, order->process.pid);
     struct member *m = member_get(s, order->process.pid);
     struct stop_order old = m->order, *o = &m->order;
-    if (order->role == ROLE_NONE) {
-        member_leave(s, m);
-        return;
-    }
     *o = *order;
     o->job = m->job->name;
     s->has_new_members |=

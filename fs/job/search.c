@@ -91,6 +91,41 @@ void stopping_offer(struct stopping *s, const struct lock_job *lock, struct job_
     }
 }
 
+void stopping_cancel(struct stopping *s, uint64_t handle, struct process_id acquirer)
+{
+    struct pending_search *p, *next;
+    TAILQ_FOREACH_SAFE(p, &s->searches, link, next) {
+        if (p->lock.handle == handle && process_equal(p->successors[0], acquirer) &&
+            p->lock.n_holders == 0)
+            search_free(s, p);
+    }
+}
+
+void stopping_note_release(struct stopping *s, uint64_t handle)
+{
+    struct pending_search *p;
+    TAILQ_FOREACH(p, &s->searches, link) {
+        if (p->lock.handle != handle)
+            continue;
+        p->lock.heirs = NULL;
+        saved_changed(s->saved, &p->saved);
+    }
+}
+
+void stopping_end_grace(struct stopping *s)
+{
+    struct stop_plan now = {.kill_boot_ns = clock_boot_ns(clock_system())};
+    const struct stopping_job *job;
+    struct pending_search *p;
+    TAILQ_FOREACH(p, &s->searches, link) {
+        if (stop_plan_is_final(&p->order.plan))
+            p->order.plan.kill_boot_ns = now.kill_boot_ns;
+        saved_changed(s->saved, &p->saved);
+    }
+    LIST_FOREACH(job, &s->jobs, link)
+        stopping_hasten(s, &(struct job_mark){.job = job->name}, now);
+}
+
 void stopping_thaw(struct stopping *s, int number)
 {
     uint64_t now_boot_ns = clock_boot_ns(clock_system());
@@ -128,13 +163,18 @@ static bool order_members(struct stopping *s, const struct pending_search *p)
     for (size_t i = 0; i < s->search.members.n; i++) {
         order.process = job_search_member(&s->search, i, &order.since);
         order.role = order.process.pid == s->search.holder ? holder_role(&p->lock) : ROLE_MEMBER;
-        const struct member *m = member_find(s, order.process.pid);
-        if (order.role == ROLE_MEMBER || m == NULL || m->n_queued_at_leave < p->number)
-            member_order(s, order);
+        member_order(s, order);
         int r = is_reached ? 0 : process_signal(order.process, order.uid, 0);
         is_reached = r != -EPERM && r != -EACCES && r != -ESRCH;
     }
     return is_reached;
+}
+
+static bool has_unknown_user(const struct stopping *s, const struct pending_search *p)
+{
+    bool is_lost_and_open = p->order.process.pid == 0 && p->lock.heirs != NULL;
+    return is_lost_and_open && s->search.members.n == 0 &&
+           !stopping_has_left(s, p->successors[0].pid);
 }
 
 /* Continue the first search.  Return: false if the turn has ended before the search. */
@@ -168,7 +208,7 @@ static bool run(struct stopping *s, struct pending_search *p)
         if (s->search.holder == 0) /* The heirs stand for their exited parent. */
             journal_receipt(s->journal, p->successors[0], 0, 0)->until_boot_ns = STOP_NEVER;
     }
-    if (!is_done && s->search.members.n == 0 && p->lock.heirs != NULL && p->order.process.pid == 0)
+    if (!is_done && has_unknown_user(s, p))
         LOG_WARN("a process may be working without its lock: the file is still open, but no member "
                  "of its job "
                  "is known; find the process with 'fuser -vm MOUNTPOINT', and stop it",

@@ -237,13 +237,25 @@ bool stopping_may_leave(struct stopping *s, uint32_t pid)
     return stop_plan_is_final(&m->order.plan);
 }
 
+/* The journal omits this step, which must be saved together with the marks on the holder's locks. */
 void stopping_leave(struct stopping *s, uint32_t pid)
 {
-    const struct member *m = member_get(s, pid);
-    struct stop_order order = m->order;
-    order.role = ROLE_NONE;
+    struct member *m = member_get(s, pid);
     (void)follow(s, m, pid, SIZE_MAX);
-    member_order(s, order);
+    if (m->order.role != ROLE_HOLDER) /* follow() has read a newer order. */
+        return;
+    m->order.role = ROLE_NONE;
+    member_set_state(s, m, MEMBER_DONE);
+    struct pending_search *p, *next;
+    TAILQ_FOREACH_SAFE(p, &s->searches, link, next) {
+        if (p->order.process.pid == pid) {
+            search_free(s, p); /* That lock is not lost, but was offered. */
+        } else if (p->successors[0].pid == pid) {
+            p->lock.has_acquirer_closed = true;
+            saved_changed(s->saved, &p->saved);
+        }
+    }
+    s->n_cached = 0; /* The current search may have read the descriptors before the close. */
     LOG_INFO("not killing a holder that has given up its lost lock", "pid=%u", pid);
 }
 

@@ -100,6 +100,9 @@ void stopping_finish(struct stopping *s);
  * Return: the PID of its process if that is certain to be ended, or 0. */
 uint32_t stopping_note_close(struct stopping *s, uint64_t handle, uint32_t tid);
 
+/* Call after the last close of an open file.  Any descriptor of the file then belongs to another open. */
+void stopping_note_release(struct stopping *s, uint64_t handle);
+
 /* Return true if a process will be killed only because it holds flock or fcntl locks. */
 bool stopping_may_leave(struct stopping *s, uint32_t pid);
 
@@ -109,6 +112,12 @@ bool stopping_has_left(const struct stopping *s, uint32_t pid);
 
 /* Return true if a process is a running member of the job that keeps a lock. */
 bool stopping_has_member(struct stopping *s, const struct job_mark *mark, uint32_t pid);
+
+/* Drop the search for the job of a lock that has been unlocked since its loss. */
+void stopping_cancel(struct stopping *s, uint64_t handle, struct process_id acquirer);
+
+/* Kill all jobs now that would be killed later. */
+void stopping_end_grace(struct stopping *s);
 
 /* Kill the known members of a lock's job no later than `plan` would. */
 void stopping_hasten(struct stopping *s, const struct job_mark *mark, struct stop_plan plan);

@@ -30,7 +30,8 @@ static bool precedes_pause(const struct fs *fs, const struct lease *lease)
     if (fs->ended_early_boot_ns == 0 || lease->deadline == NULL)
         return false;
     struct client_lease_state state = client_lease_state(lease->deadline);
-    return state.until_boot_ns < deadline_after_grace(fs->ended_early_boot_ns, state.ttl_ms);
+    return state.until_boot_ns <
+           deadline_after_grace(fs->ended_early_boot_ns, state.ttl_ms - state.reserved_ms);
 }
 
 struct stop_plan job_signal_plan(const struct fs *fs,
@@ -58,7 +59,9 @@ static struct lock_job with_descriptor(struct lock_job job, const struct handle 
     job.handle = h->number;
     job.heirs = &h->heirs;
     job.file = handle_identity(h);
-    job.has_other_opens = h->inode->n_open > 1 || h->lease != NULL || handle_is_wait(h);
+    const struct open_trace *t = open_trace_find(&h->fs->traces, h->number);
+    job.has_other_opens =
+        open_trace_has_others(t) || h->inode->n_open > 1 || h->lease != NULL || handle_is_wait(h);
     return job;
 }
 
@@ -279,8 +282,8 @@ void job_signal_on_open(struct handle *h, uint32_t tid)
     if (!job_signal_applies(h->fs, NULL) || tid == 0)
         return;
     struct open_trace t = {.handle = h->number,
-                           .node = handle_is_wait(h) ? h->opened_ino | INODE_WAIT_BIT
-                                                     : h->inode->number,
+                           .ino = h->opened_ino,
+                           .node = handle_is_wait(h) ? INODE_WAIT_BIT : h->inode->number,
                            .opener = process_leader_of(tid),
                            .opened = job_origin_now(0),
                            .heirs = &h->heirs};

@@ -163,8 +163,10 @@ void lock_lost_session(struct fs *fs, enum client_session_event event)
         thaw(fs, SIGCONT);
         flock_session_resumed(fs);
     } else if (event == CLIENT_SESSION_ENDED) {
-        if (client_session_ended_early(fs->client))
+        if (client_session_ended_early(fs->client)) { /* The host's clock may have been paused. */
             fs->ended_early_boot_ns = clock_boot_ns(clock_system());
+            stopping_end_grace(&fs->stopping);
+        }
         signal_session(fs);
         each(fs, on_ended);
         thaw(fs, SIGKILL);
@@ -380,7 +382,10 @@ bool lock_lost_stops_walk(const struct fuse_request *r, uint64_t inode)
 
 void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause)
 {
-    if (job_signal_applies(fs, h) && (!fs->closed || fs->ending == LOSS_NONE)) {
+    /* The mount no longer renews a lease that has ended, but may have to cut its grace period short. */
+    bool is_stopping = cause.reason == LOSS_UNCONFIRMED && h->grace_ms != 0 &&
+                       stopping_keeps(&fs->stopping, &h->job.mark);
+    if ((job_signal_applies(fs, h) || is_stopping) && (!fs->closed || fs->ending == LOSS_NONE)) {
         job_signal_lease(fs, h, job_signal_plan(fs, h, cause.reason, false));
         job_signal_send(fs, cause.reason == LOSS_UNCONFIRMED);
     }

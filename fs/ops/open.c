@@ -198,6 +198,7 @@ void ops_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     (void)ino;
     if (h == NULL)
         return;
+    stopping_note_release(&h->fs->stopping, h->number);
     h->awaits_job = flock_awaits_job(h, true);
     if (h->awaits_job)
         handle_changed(h);

@@ -84,6 +84,7 @@ static inline void
 saved_trace_restore(struct open_traces *all, const Saved__Handle *m, const struct id_list *heirs)
 {
     struct open_trace t = {.handle = m->number,
+                           .ino = m->opened_ino,
                            .node = m->trace_node,
                            .opener = m->opener,
                            .opened = {.ticks = m->opened_ticks, .last_pid = m->opened_last_pid},

@@ -9,10 +9,10 @@
     1024u /* Each close saves the list, so a trace ends if half of these are alive. */
 #define INSTALL_TICKS 10u /* A descriptor appears in /proc only after the opener has woken up. */
 
-static struct open_trace *first_of_node(const struct open_traces *all, uint64_t node)
+static struct open_trace *first_of_ino(const struct open_traces *all, uint64_t ino)
 {
     struct open_trace *t;
-    HASH_FIND(hh_node, all->by_node, &node, sizeof node, t);
+    HASH_FIND(hh_ino, all->by_ino, &ino, sizeof ino, t);
     return t;
 }
 
@@ -27,7 +27,7 @@ struct open_trace *open_trace_find(const struct open_traces *all, uint64_t handl
 void open_trace_add(struct open_traces *all, const struct open_trace *trace)
 {
     open_trace_remove(all, trace->handle);
-    struct open_trace *t = xmemdup(trace, sizeof *trace), *first = first_of_node(all, t->node);
+    struct open_trace *t = xmemdup(trace, sizeof *trace), *first = first_of_ino(all, t->ino);
     t->closers = (struct id_list){0};
     for (size_t i = 0; i < trace->closers.n; i++)
         id_list_add(&t->closers, trace->closers.ids[i]);
@@ -37,7 +37,7 @@ void open_trace_add(struct open_traces *all, const struct open_trace *trace)
     t->previous->next = t;
     HASH_ADD(hh, all->by_handle, handle, sizeof t->handle, t);
     if (first == NULL)
-        HASH_ADD(hh_node, all->by_node, node, sizeof t->node, t);
+        HASH_ADD(hh_ino, all->by_ino, ino, sizeof t->ino, t);
 }
 
 void open_trace_remove(struct open_traces *all, uint64_t handle)
@@ -46,11 +46,11 @@ void open_trace_remove(struct open_traces *all, uint64_t handle)
     if (t == NULL)
         return;
     struct open_trace *next = t->next;
-    assert(all->by_handle != NULL && all->by_node != NULL);
-    if (first_of_node(all, t->node) == t) {
-        HASH_DELETE(hh_node, all->by_node, t);
+    assert(all->by_handle != NULL && all->by_ino != NULL);
+    if (first_of_ino(all, t->ino) == t) {
+        HASH_DELETE(hh_ino, all->by_ino, t);
         if (next != t)
-            HASH_ADD(hh_node, all->by_node, node, sizeof next->node, next);
+            HASH_ADD(hh_ino, all->by_ino, ino, sizeof next->ino, next);
     }
     HASH_DELETE(hh, all->by_handle, t);
     next->previous = t->previous;
@@ -86,6 +86,11 @@ static bool contains(const struct id_list *l, uint32_t pid)
     return false;
 }
 
+bool open_trace_has_others(const struct open_trace *t)
+{
+    return t != NULL && t->next != t;
+}
+
 bool open_trace_has_closer(const struct open_trace *t, uint32_t pid)
 {
     return t != NULL && contains(&t->closers, pid);
@@ -117,7 +122,7 @@ enum contact {
     CONTACT_CLOSED, /* It has closed a copy. */
 };
 
-struct candidate {
+struct traced_process {
     uint32_t pid, parent;
     enum contact contact;
     bool needs_proof;
@@ -126,7 +131,7 @@ struct candidate {
 
 /* A process that has had the open in question must be certain to have `other`.  For any other process,
  * it is enough to have had it. */
-static bool accounts_for(const struct open_trace *other, const struct candidate *c)
+static bool accounts_for(const struct open_trace *other, const struct traced_process *c)
 {
     bool is_installed = other->closers.n > 0 || other->opened.ticks + INSTALL_TICKS < c->ticks;
     bool has_closed = contains(&other->closers, c->pid);
@@ -145,12 +150,12 @@ static bool accounts_for(const struct open_trace *other, const struct candidate 
 
 bool open_trace_excludes(const struct open_trace *t, uint32_t pid, size_t n_opens, bool needs_proof)
 {
-    if (t == NULL || t->next == t || t->opener == 0)
+    if (!open_trace_has_others(t) || t->opener == 0)
         return false;
-    struct candidate c = {.pid = pid,
-                          .needs_proof = needs_proof,
-                          .parent = process_parent_of(pid),
-                          .ticks = job_origin_now(0).ticks};
+    struct traced_process c = {.pid = pid,
+                               .needs_proof = needs_proof,
+                               .parent = process_parent_of(pid),
+                               .ticks = job_origin_now(0).ticks};
     if (contains(&t->closers, pid))
         c.contact = CONTACT_CLOSED;
     else if (pid != t->opener && !process_started_since(pid, t->opened))
@@ -159,7 +164,10 @@ bool open_trace_excludes(const struct open_trace *t, uint32_t pid, size_t n_open
         c.contact = CONTACT_LATER;
     else
         return false;
-    for (const struct open_trace *other = t->next; other != t && n_opens > 0; other = other->next)
-        n_opens -= accounts_for(other, &c);
+    for (const struct open_trace *other = t->next; other != t && n_opens > 0; other = other->next) {
+        /* Another inode may show another number by now, so `n_opens` may not include its open. */
+        if (c.contact != CONTACT_CLOSED || other->node == t->node)
+            n_opens -= accounts_for(other, &c);
+    }
     return n_opens == 0;
 }

@@ -13,20 +13,21 @@
 
 struct open_trace {
     uint64_t handle;
-    uint64_t node;   /* Equal for the opens of one kernel inode. */
+    uint64_t ino;    /* st_ino at the open. */
+    uint64_t node;   /* Among the traces of `ino`, equal for the opens of one kernel inode. */
     uint32_t opener; /* A PID, or 0. */
     struct job_origin opened;
     const struct id_list *heirs; /* See fs/sys/job.h.  Must outlive the trace. */
     struct id_list closers;      /* The processes that have closed a copy, and may have another. */
 
     /* Private. */
-    struct open_trace *next, *previous; /* A ring of the traces of `node`. */
-    UT_hash_handle hh, hh_node;
+    struct open_trace *next, *previous; /* A ring of the traces of `ino`. */
+    UT_hash_handle hh, hh_ino;
 };
 
 /* All zeros is an empty set. */
 struct open_traces {
-    struct open_trace *by_handle, *by_node;
+    struct open_trace *by_handle, *by_ino;
 };
 
 /* Add a copy of `trace`, in place of an earlier one for its handle. */
@@ -40,6 +41,7 @@ struct open_trace *open_trace_find(const struct open_traces *all, uint64_t handl
 bool open_trace_note_close(struct open_traces *all, uint64_t handle, uint32_t tid);
 
 /* `t` may be NULL. */
+bool open_trace_has_others(const struct open_trace *t);
 bool open_trace_has_closer(const struct open_trace *t, uint32_t pid);
 
 /* Return true if a process has closed `t` or cannot have inherited it, and other opens account for all

@@ -15,7 +15,7 @@ def main(t):
     assert "HOLDFAST_TEST_HIDDEN" in os.environ, "lost= needs a PID namespace; use tests/cases"
     clock = Clock(t)
     c = t.cluster(1)
-    c.nodes[0].start(clock.env)
+    c.nodes[1].start(clock.env)
     c.wait_leader()
     guest = c.mount("guest", options="lost=TERM,grace=10m,session_ttl=30s,ttl=30s")
     jobs = {name: subprocess.Popen(["sh", "-c", f'trap "" TERM; {acquire}; echo; exec sleep 600', guest.dir],
