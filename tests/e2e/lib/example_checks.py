@@ -31,6 +31,9 @@ def works_only_after_a_busy_lock_is_released(trial, user=None):
         equal(trial.report().get("host"), "observer", "the holder")
     if not trial.example.waits:
         trial.wait_free()
+        # The observer hides its own closed lock while the release is in flight, but O_EXCL elsewhere still sees it.
+        mount = trial.cluster.mounts[trial.example.mount]
+        wait_for("the release", 60, lambda: "token" not in (mount.read(f".holdfast/locks/{trial.lock}") or {}))
         trial.start(user=user)
     trial.wait_working()
     if trial.example.driver:
