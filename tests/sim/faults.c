@@ -27,6 +27,14 @@ static void fault_crash(struct world *w, struct node *n)
                                        : world_lasting(w, 50 * MS, 2500 * MS));
 }
 
+/* All nodes fail together, so every mount loses the cluster at the same time. */
+static void fault_outage(struct world *w)
+{
+    uint64_t duration_ns = world_lasting(w, 500 * MS, 1500 * MS);
+    for (unsigned i = 0; i < w->n_nodes; i++)
+        node_crash(&w->nodes[i], duration_ns);
+}
+
 static void network_open(struct world *w)
 {
     memset(w->blocked, 0, sizeof w->blocked);
@@ -343,6 +351,10 @@ void fault_next(struct world *w, const struct event *e)
             fault_deposed_unawares(w);
         else
             network_open(w);
+        return;
+    }
+    if (w->options.jobs && world_chance(w, 40)) {
+        fault_outage(w);
         return;
     }
     switch (world_below(w, 21)) {

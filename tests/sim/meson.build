@@ -35,6 +35,7 @@ sim_exe = executable(
     'jobs/breaker.c',
     'jobs/check.c',
     'jobs/host.c',
+    'jobs/leave.c',
     'jobs/proc.c',
     'jobs/program.c',
     'jobs/task.c',

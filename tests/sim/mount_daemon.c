@@ -212,6 +212,8 @@ static void start_client(struct mount *m, const char *host)
         .agent = "sim",
         .host = host,
         .session_ttl_ms = m->options.session_ttl_ms,
+        .session_pace_ms = m->options.session_pace_ms,
+        .orders_ttls = m->options.lost_only_renewed,
         .grace_ms = m->options.grace_ms,
         .connect_timeout_ms = 300,
         .orders_changes = true,

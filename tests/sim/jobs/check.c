@@ -19,7 +19,7 @@ static void fail(const struct sim_job *j, const struct task *t, const char *what
 /* Return a member that still runs, or NULL. */
 static const struct task *running_member(const struct sim_job *j)
 {
-    if (task_is_running(j->holder))
+    if (task_is_running(j->holder) && j->holder_state == HOLDER_RELIES)
         return j->holder;
     if (j->is_child_astray)
         return NULL;
@@ -48,6 +48,10 @@ static bool may_be_lost(const struct sim_job *j, const struct sim_lock *l)
     const struct world *w = m->site.world;
     if (l->token == 0)
         return false;
+    if (m->options.lost_only_renewed && l->kind == JOB_LEASE && !l->is_renewed && !l->is_changed)
+        return false;
+    if (m->options.protect && sim_lock_is_covered(j, l) && !l->is_changed)
+        return l->is_taken || outage_may_expire(w, m->site.number, PROTECTED_TTL_MS);
     if (l->is_taken || l->is_in_doubt ||
         outage_may_expire(w, m->site.number, m->options.session_ttl_ms))
         return true;
@@ -56,14 +60,29 @@ static bool may_be_lost(const struct sim_job *j, const struct sim_lock *l)
            (!l->is_renewed || outage_may_expire(w, m->site.number, m->options.ttl_ms));
 }
 
-/* The mount may use the last eighth of the period to kill, and an unconfirmed lock has no period. */
+/* An unconfirmed lock has no grace period.  With `lost_scope=renewed`, a lock on a lease is granted
+ * before the cluster has added the period to the TTL. */
+static bool may_lack_grace(const struct sim_job *j, const struct sim_lock *l)
+{
+    return l->is_in_doubt || (l->is_changed && !sim_lock_is_covered(j, l));
+}
+
+/* The mount may use the last eighth of the period to kill. */
 static bool may_be_killed(const struct sim_job *j)
 {
     uint64_t grace_ns = j->mount->options.grace_ms * NS_PER_MS;
-    return j->locks[0].is_in_doubt || j->locks[1].is_in_doubt || !j->is_working ||
+    return may_lack_grace(j, &j->locks[0]) || may_lack_grace(j, &j->locks[1]) || !j->is_working ||
            !has_run_for(j->mount, grace_ns) ||
            (j->signaled_ns != 0 &&
             world_now_ns(sim_job_world(j)) >= j->signaled_ns + grace_ns * 3 / 4);
+}
+
+/* An unlock counts as soon as the mount has read it, even if an outage blocks it. */
+static bool has_holder_left(const struct sim_job *j)
+{
+    bool is_unlock_read = j->unlocked_ns != 0 && has_run_for(j->mount, REACTION_NS) &&
+                          world_now_ns(sim_job_world(j)) > j->unlocked_ns + REACTION_NS;
+    return j->holder_state == HOLDER_HAS_LEFT || is_unlock_read;
 }
 
 void sim_job_check_signal(const struct task *t, int number)
@@ -72,6 +91,8 @@ void sim_job_check_signal(const struct task *t, int number)
     const struct site *s = t->table->kernel->site;
     if (j == NULL || t == j->manager || t == j->early_child)
         world_fail(s->world, "task %u.%u is signaled, but is a bystander", s->number, t->pid);
+    else if (t == j->holder && task_is_running(t) && has_holder_left(j))
+        fail(j, t, "is signaled after it has given up its locks", "");
     else if (!j->was_signaled && !may_be_lost(j, &j->locks[0]) && !may_be_lost(j, &j->locks[1]))
         fail(j, t, "is signaled, but its job has no cause to lose a lock", "");
     else if (number == SIGKILL && task_is_running(t) && !may_be_killed(j))
@@ -104,11 +125,14 @@ void sim_job_check_progress(const struct sim_job *j)
     const struct task *member = running_member(j);
     if (!has_run_for(j->mount, REACTION_NS))
         return;
+    if (j->retaken_ns != 0 && member == j->holder && j->locks[1].ended_ns == 0 &&
+        was_served_after(j->mount, j->retaken_ns + HEARD_NS))
+        fail(j, member, "waits for its own closed lock ", j->locks[1].name);
     if (member != NULL && j->signaled_ns != 0)
         check_stop(j, member);
     for (const struct sim_lock *l = j->locks; l < j->locks + j->n_locks; l++) {
-        if (member != NULL && j->signaled_ns == 0 && l->is_held && l->ended_ns != 0 &&
-            was_served_after(j->mount, l->ended_ns + HEARD_NS))
+        if (member != NULL && j->signaled_ns == 0 && l->is_held && sim_lock_is_covered(j, l) &&
+            l->ended_ns != 0 && was_served_after(j->mount, l->ended_ns + HEARD_NS))
             fail(j, member, "is not signaled after the loss of ", l->name);
         if (sim_job_has_exited(j))
             check_freed(j, l);
@@ -135,7 +159,7 @@ static void set_name(struct sim_lock *l, struct bytes path)
 static void check_no_member(const struct sim_job *j, const struct sim_lock *l, const char *what)
 {
     const struct task *member = running_member(j);
-    if (member != NULL && l->is_held && !l->is_taken)
+    if (member != NULL && l->is_held && sim_lock_is_covered(j, l) && !l->is_taken)
         fail(j, member, what, l->name);
 }
 

@@ -44,6 +44,16 @@ static void on_signal(struct task *t, int number)
         keeper_plan(m, STEPS_OF_A_STOP);
 }
 
+static void protect(struct options *o)
+{
+    o->protect = o->lost_only_renewed = true;
+    o->grace_ms = 5000;
+    o->session_ttl_ms = 45000;
+    o->session_pace_ms = 10000;
+    o->ttl_ms = o->keep ? PROTECTED_TTL_MS : 30000;
+    o->kept_ttl_ms = o->keep ? 0 : PROTECTED_TTL_MS;
+}
+
 void sim_jobs_new(struct mount *m)
 {
     struct world *w = m->site.world;
@@ -60,6 +70,10 @@ void sim_jobs_new(struct mount *m)
     m->options.timeout_ms = world_lasting(w, 200, 1000);
     m->options.files = m->options.persist = false;
     m->options.keep = world_chance(w, 300);
+    m->options.lost_only_renewed = world_chance(w, 300);
+    /* Only the runs with stretched times are long enough for the real values. */
+    if (world_lasting(w, 1, 1) > 1 && world_chance(w, 700))
+        protect(&m->options);
 }
 
 static void retire(struct sim_job *j)
@@ -69,6 +83,8 @@ static void retire(struct sim_job *j)
             j->mount->jobs->slots[i] = NULL;
     }
     /* The bystanders keep running, so that a late signal to them is detected. */
+    if (j->early_child->call != NULL || j->early_child->files[0].fi.fh != 0)
+        task_exit(j->early_child, PROCESS_ENDED_WELL); /* No file may stay open. */
     j->manager->job = j->early_child->job = NULL;
     LIST_REMOVE(j, link);
     free(j);

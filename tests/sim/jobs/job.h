@@ -2,10 +2,11 @@
  *
  *     manager
  *       holder            acquires one or two locks
- *         early child     precedes the locks, and has no descriptor
+ *         early child     precedes the locks, and may open the first one itself
  *         helper          acquires a lock for the holder, and exits
  *         child           follows the locks, with or without their descriptors
  *           cleaner       starts after SIGTERM
+ *         late child      starts after the holder has unlocked or closed its locks
  *
  * A waiter is a job whose only lock has the name of another job's lock. */
 #ifndef HOLDFAST_SIM_JOBS_JOB_H
@@ -14,6 +15,9 @@
 #include "tests/sim/jobs/jobs.h"
 #include "tests/sim/jobs/task.h"
 #include "tests/sim/process.h"
+
+/* Under `protect`, each renewed lock must survive as long an outage as a lease with this TTL. */
+#define PROTECTED_TTL_MS 60000u
 
 enum job_lock_kind { JOB_FLOCK, JOB_FCNTL, JOB_LEASE, JOB_KEPT_LEASE, JOB_LOCK_KINDS };
 
@@ -36,12 +40,17 @@ struct sim_lock {
     bool is_taken;     /* Another client has broken or released it. */
 };
 
+enum holder_state { HOLDER_RELIES, HOLDER_CLOSES, HOLDER_UNLOCKS, HOLDER_HAS_LEFT };
+
 struct sim_job {
     LIST_ENTRY(sim_job) link;
     struct mount *mount;
     struct task *manager, *early_child, *holder, *helper, *child, *cleaner; /* NULL until forked. */
     struct sim_lock locks[TASK_FILES]; /* Indexed like the descriptors. */
     unsigned n_locks;
+    enum holder_state holder_state;
+    uint64_t unlocked_ns; /* World time at which the holder called its last unlock, or 0. */
+    uint64_t retaken_ns;  /* The same for the pending request of its cleanup. */
     bool is_working;      /* The holder has acquired all locks. */
     bool is_child_astray; /* The child has left the holder's tree, and has no locked descriptor. */
     /* World times, or 0. */
@@ -69,6 +78,12 @@ static inline bool sim_lock_is_lease(const struct sim_lock *l)
     return l->kind == JOB_LEASE || l->kind == JOB_KEPT_LEASE;
 }
 
+/* Return true if `lost_scope=` certainly includes the lock. */
+static inline bool sim_lock_is_covered(const struct sim_job *j, const struct sim_lock *l)
+{
+    return !j->mount->options.lost_only_renewed || !sim_lock_is_lease(l) || l->is_renewed;
+}
+
 /* Return true if only the bystanders are left. */
 static inline bool sim_job_has_exited(const struct sim_job *j)
 {
@@ -83,6 +98,15 @@ void program_think(struct sim_job *j);
 /* React to the first SIGTERM. */
 void program_on_term(struct task *t);
 void program_on_exit(struct task *t);
+
+/* ---- leave.c ---- */
+
+/* Record that the holder gives up its descriptors before any signal. */
+void leave_to_child(struct sim_job *j);
+/* Let the holder unlock or close its locks, and live on.  Does nothing if it has a lease. */
+void leave_begin(struct sim_job *j);
+/* Let the holder close its second lock, and request it again. */
+void leave_and_retake(struct sim_job *j);
 
 /* ---- check.c ---- */
 

@@ -169,7 +169,7 @@ enum sharing
 descriptors_compare(struct descriptors *a, struct descriptors *b, const struct file_identity *file)
 {
     uint64_t x = find_handle(a, file), y = find_handle(b, file);
-    if (x == 0 || y == 0)
+    if (x == 0 || y == 0 || a->pid % 2 == 0) /* The mount cannot compare a busy process. */
         return SHARING_UNKNOWN;
     return x == y ? SHARING_ALL : SHARING_NONE;
 }

@@ -50,15 +50,8 @@ static void quit(struct task *t, enum process_end end)
 {
     struct sim_job *j = t->job;
     task_exit(t, end);
-    if (t != j->holder || j->signaled_ns != 0)
-        return;
-    j->is_child_astray = true;
-    for (unsigned fd = 0; fd < j->n_locks; fd++) {
-        struct sim_lock *l = &j->locks[fd];
-        l->is_held &=
-            l->kind == JOB_FLOCK && task_is_running(j->child) && j->child->files[fd].fi.fh != 0;
-        j->is_child_astray &= !l->is_held;
-    }
+    if (t == j->holder && j->signaled_ns == 0)
+        leave_to_child(j);
 }
 
 static void on_cleaned_up(struct call *c)
@@ -72,12 +65,26 @@ static void on_cleaned_up(struct call *c)
         task_exit(t, PROCESS_ENDED_WELL);
 }
 
-/* A process dies, cleans up for a part of the grace period, or runs until SIGKILL. */
+static void on_term_handled(struct call *c)
+{
+    struct task *t = c->arg;
+    struct mount *m = t->table->kernel->arg;
+    if (!task_is_running(t) || m->asleep_ns > world_now_ns(m->site.world))
+        return;
+    site_enter(&m->site);
+    if (chance(t->job, 600))
+        leave_and_retake(t->job);
+    leave_begin(t->job);
+}
+
+/* A process gives up its locks, dies, cleans up for a part of the grace period, or runs until SIGKILL. */
 void program_on_term(struct task *t)
 {
     struct sim_job *j = t->job;
     struct world *w = sim_job_world(j);
-    if (t == j->helper || chance(j, t == j->holder ? 600 : 100))
+    if (t == j->holder && chance(j, 400))
+        world_call(w, 1 + world_below(w, 20 * NS_PER_MS), on_term_handled, t);
+    else if (t == j->helper || chance(j, t == j->holder ? 600 : 100))
         task_exit(t, PROCESS_KILLED);
     else if (chance(j, 600))
         world_call(w, world_below(w, j->mount->options.grace_ms * NS_PER_MS), on_cleaned_up, t);
@@ -86,6 +93,12 @@ void program_on_term(struct task *t)
 }
 
 /* ---- Acquiring --------------------------------------------------------------------------- */
+
+static void on_bystander_looked_up(struct task *t, const struct answer *a)
+{
+    if (a->error == 0)
+        task_open(t, NULL, O_RDWR, ignore_result);
+}
 
 static void acquire_next(struct task *holder, const struct answer *a)
 {
@@ -99,6 +112,8 @@ static void acquire_next(struct task *holder, const struct answer *a)
     }
     j->is_working = true;
     j->child = task_fork(holder->table, holder, chance(j, 500));
+    if (!sim_lock_is_lease(&j->locks[0]) && chance(j, 400))
+        task_look_up(j->early_child, j->locks[0].name, on_bystander_looked_up);
 }
 
 static void note_held(struct task *holder)
@@ -314,6 +329,10 @@ void program_think(struct sim_job *j)
         j->watched_ns = world_now_ns(w);
     if (j->is_child_astray)
         task_exit(j->child, PROCESS_ENDED_WELL);
+    if (j->holder_state == HOLDER_HAS_LEFT && (world_is_quiet(w) || chance(j, 40)))
+        task_exit(t, PROCESS_FAILED);
+    if (j->signaled_ns == 0 && chance(j, 40))
+        leave_begin(j);
     if (!j->is_working || j->signaled_ns != 0 || t->call != NULL)
         return;
     if (world_is_quiet(w) || chance(j, j->n_locks == 1 ? 200 : 25)) {
