@@ -177,6 +177,8 @@ struct fs {
     struct unconfirmed_lookup unconfirmed[FS_UNCONFIRMED_LOOKUPS]; /* Indexed by thread ID. */
     struct detached_call *detached_calls; /* Left by version 0.3.0; see fs/recovery. */
     uint64_t ended_early_boot_ns;         /* When a session last ended before its deadline, or 0. */
+    /* The handler that fs/ops/try_flock.h has wrapped, or NULL. */
+    void (*plain_flock)(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int op);
     struct open_traces traces;
     struct notification_queue sizes, dropped_entries;
     struct loss_hooks loss;

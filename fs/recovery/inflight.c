@@ -555,17 +555,27 @@ static bool only_reads(uint32_t opcode)
     }
 }
 
+static int crash_error(const struct fs *fs, const struct fuse_in_header *message)
+{
+    const struct fuse_lk_in *lock = (const struct fuse_lk_in *)(message + 1);
+    if (only_reads(message->opcode))
+        return EIO;
+    if (fs->plain_flock == NULL || message->opcode != FUSE_SETLK) /* See fs/ops/try_flock.h. */
+        return ETIMEDOUT;
+    return (lock->lk_flags & FUSE_LK_FLOCK) != 0 && lock->lk.type != F_UNLCK ? EWOULDBLOCK
+                                                                             : ETIMEDOUT;
+}
+
 static void fail(struct inflight *in, const struct waiting *w)
 {
     const struct fuse_in_header *message = (const struct fuse_in_header *)w->message;
-    bool is_read = only_reads(message->opcode);
-    struct fuse_out_header head = {
-        .len = sizeof head, .error = is_read ? -EIO : -ETIMEDOUT, .unique = w->unique};
+    int error = crash_error(in->fs, message);
+    struct fuse_out_header head = {.len = sizeof head, .error = -error, .unique = w->unique};
     LOG_ERROR("a request fails because it repeatedly crashed or stalled the daemon; report a bug",
               "times=%" PRIu32 " opcode=%" PRIu32 " operation=%s pid=%" PRIu32 " uid=%" PRIu32
               " errno=%s",
               w->head.n_tries + w->head.n_kills, message->opcode, fuse_stats_name(message->opcode),
-              message->pid, message->uid, is_read ? "EIO" : "ETIMEDOUT");
+              message->pid, message->uid, strerrorname_np(error));
     ssize_t n = write(in->fd, &head, sizeof head);
     (void)n; /* Fails only if the caller no longer waits. */
 }

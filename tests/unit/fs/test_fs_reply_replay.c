@@ -71,9 +71,18 @@ static void lock_that_was_lost_before_its_reply_times_out(void **state)
     assert_int_equal(error_with((struct lock_owner){.number = 2}, true), ETIMEDOUT);
 }
 
+static void lost_grant_of_a_try_lock_on_a_files_mount_is_busy(void **state)
+{
+    struct handle h = {.has_tried_flock = true};
+    (void)state;
+    assert_int_equal(error_with((struct lock_owner){.number = 1, .handle = &h}, false),
+                     EWOULDBLOCK);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(lost_grant_of_a_try_lock_on_a_files_mount_is_busy),
         cmocka_unit_test(lock_that_is_still_held_is_granted),
         cmocka_unit_test(lock_that_was_lost_before_its_reply_times_out),
     };
