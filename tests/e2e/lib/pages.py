@@ -30,9 +30,9 @@ NOT_RUN = {"text", "json", "yaml", "ini", "c", "xml", "markdown", "mermaid", "pr
 SNIPPETS = {"python", "go", "java", "js"}  # Of docs/guides/locking-from-code.md; example_table.py runs them.
 
 # Pages whose commands are not run here: they take long, or other tests run them (containers: tests/deploy/image;
-# fencing: case_fencing.py).
-LOOKED_UP = re.compile(r"(README|HACKING|docs/(benchmarks|internals/.*|guides/(containers|fencing)|operations/install))"
-                       r"\.md")
+# fencing: case_fencing.py; testing: case_testing_guide.py).
+LOOKED_UP = re.compile(r"(README|HACKING|docs/(benchmarks|internals/.*|guides/(containers|fencing|testing)"
+                       r"|operations/install))\.md")
 
 STEER = re.compile(r"\s*<!-- (" + "|".join(COMMENTS) + r")(?:: (.*?))? -->\s*")
 FENCE = re.compile(r"( *)(```+)(.*)")
