@@ -4,6 +4,7 @@
 # sanitized: no
 import os
 import re
+import shlex
 import sqlite3
 import subprocess
 
@@ -24,6 +25,21 @@ cursor = connection.cursor()
 cursor.execute("SELECT current_setting('search_path'), holdfast.enter('reports/nightly')")
 print(*cursor.fetchone())
 connection.commit()
+"""
+# Runs the example, and then repeats its transaction with the first lock after a second holder has written.
+LIBRARY = """
+{example}
+former = lock
+{example}
+lock = former
+try:
+{transaction}
+except psycopg2.Error as error:
+    print(error.pgcode)
+try:
+    db.cursor().execute("UPDATE report SET text = 'no token'")
+except psycopg2.Error as error:
+    print(error.pgcode)
 """
 
 
@@ -97,6 +113,22 @@ def postgresql_rejects_a_former_holder(page, server, shell):
     equal(server.psql("SELECT (SELECT count(*) FROM pg_trigger), to_regnamespace('holdfast')"), "0|",
           "triggers and the schema, when they are removed")
     server.psql("DROP TABLE report")
+
+
+def library_fences_as_an_ordinary_role(page, server, shell):
+    [grants], [example] = (page.blocks("Fencing from a library", kind) for kind in ("sql", "python"))
+    schema_grant, table_grant = grants.splitlines()
+    server.psql("CREATE ROLE shop LOGIN", PGUSER="postgres")
+    server.psql("CREATE TABLE report (id integer, text text)", "INSERT INTO report VALUES (1, 'old')", table_grant)
+    shell(page.blocks("PostgreSQL", "sh")[0])
+    python = f"PYTHONPATH={shlex.quote(f'{ROOT}/tools/clients/python')} holdfast dev -- /usr/bin/python3 -"
+    check("InsufficientPrivilege" in shell(f"! {python} 2>&1", stdin=example), "no privilege error without the GRANT")
+    server.psql(schema_grant)
+    transaction = example.partition("as lock:\n")[2].replace("'new'", "'stale'")
+    equal(shell(python, stdin=LIBRARY.format(example=example, transaction=transaction)).split(), ["LK001", "LK002"],
+          "the errors of a former holder and of the connection's next user")
+    equal(server.psql("SELECT text FROM report"), "new", "the row")
+    server.psql("DROP TABLE report", "DROP SCHEMA holdfast CASCADE")
 
 
 def any_database(page, execute, same=1):
@@ -176,6 +208,7 @@ def main(t):
     with Server(t) as server:
         shell = Shell(t, mount, server.env())
         postgresql_rejects_a_former_holder(page, server, shell)
+        library_fences_as_an_ordinary_role(page, server, shell)
         for execute in (sqlite_execute(), postgresql_execute(server)):
             any_database(page, execute)
         any_database(page, mysql_execute(), same=0)
