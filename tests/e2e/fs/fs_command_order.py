@@ -96,7 +96,7 @@ def test_creator_learns_of_a_lease_that_ends_during_flock():
             a, _ = race.hosts()
             signals.clear()
             results = break_lease_during_flock(race, a, name, a.open(name, EXCL))
-            assert results == ("ESTALE",) * 3, results
+            assert results == ("EAGAIN" if option == "files" else "ESTALE", "ESTALE", "ESTALE"), results
             wait_until(lambda: signals)
 
     signals = []

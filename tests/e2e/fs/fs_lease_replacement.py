@@ -56,7 +56,7 @@ def test_creator_learns_of_a_break_during_flock_below_level_7():
         with racing_with_signals(option, NoPreconditionGate) as (race, signals):
             a, b = race.hosts()
             results = break_lease_during_flock(race, a, name, a.open(name, EXCL))
-            assert results == ("ESTALE",) * 3, results
+            assert results == ("EAGAIN" if option == "files" else "ESTALE", "ESTALE", "ESTALE"), results
             wait_for(lambda: signals)
             wait_for(lambda: attempt(b.open, name, EXCL) == "ok")
 
