@@ -27,6 +27,9 @@ type Options struct {
 	Note string
 	// AtMost, if set, ends the renewals and reports the lock as lost once it has been held this long.
 	AtMost time.Duration
+	// AtLeast, if set, keeps the lock this long after the grant (100 ms to 30 days), even after Release
+	// or a crash. The history lists the hold as a scheduled job.
+	AtLeast time.Duration
 }
 
 // Lock acquires the lock name. Locks are not reentrant: each call is a new owner. ctx cancels the
@@ -98,10 +101,20 @@ func (c *Client) acquire(
 	if err != nil {
 		return nil, err
 	}
-	options.TTL = l.ttl
+	if l.atLeast = options.AtLeast; l.atLeast != 0 || body.Job != "" {
+		if l.atLeast < ttlMin || l.atLeast > 30*24*time.Hour {
+			return nil, fmt.Errorf("invalid AtLeast %v: expected 100ms to 30 days", l.atLeast)
+		}
+		body.Job = "scheduled"
+	}
+	// The first lease covers the minimum hold time, so that a crash cannot free the lock early.
+	options.TTL = clamp(l.ttl, l.atLeast, forever)
 	grant, err := l.acquire(ctx, path, body, options)
 	if err != nil {
 		return nil, err
+	}
+	if l.atLeast > 0 {
+		l.keepUntil = now() + l.atLeast
 	}
 	return l.start(ctx, grant), nil
 }
@@ -218,7 +231,7 @@ func (l *lease) awaitGrant(ctx context.Context, path string, body request, optio
 	for end := waitEnd + c.timeout; now() < end; {
 		if !queue {
 			r, err = c.call(ctx, path, &body, end, callOptions{kind: kindAcquire})
-		} else if w, err = c.newWaiter(ctx, options.TTL); err == nil {
+		} else if w, err = c.newWaiter(ctx, l.ttl); err == nil {
 			if r, err = w.wait(ctx, path, body, waitEnd, end); err == nil && r.lacksWaitLeases() {
 				plain := body // call sets the field Wait.
 				r, err = c.call(ctx, path, &plain, end, callOptions{waitEnd: waitEnd})
@@ -236,7 +249,7 @@ func (l *lease) awaitGrant(ctx context.Context, path string, body request, optio
 			// An older gateway or cluster cannot shorten a lease, so the renewals within the period use a short TTL.
 			body.Job, body.TTL, options.TTL = "", l.atLeast.Seconds(), l.atLeast
 			l.earlyTTL = clamp(clamp(l.atLeast/5, time.Second, forever), 0, clamp(l.ttl, 0, l.atLeast))
-		case r.status != http.StatusConflict, l.atLeast > 0 && r.Type != "" && !r.Delayed:
+		case r.status != http.StatusConflict, l.atLeast > 0 && now() >= waitEnd && r.Type != "" && !r.Delayed:
 			// A conflict with a problem type means that the name cannot be locked, so no other host runs the job.
 			return nil, r.err()
 		case now() < waitEnd:

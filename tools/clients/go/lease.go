@@ -48,8 +48,11 @@ type lease struct {
 	released atomic.Bool
 	inDoubt  atomic.Bool // Another process may have adopted the lock, so a release could take it away.
 
-	// RunOnce sets these. Before the time keepUntil, the lease is not released, and is renewed for earlyTTL.
+	// A job has these. Before the time keepUntil, the lease is not released, and is renewed for earlyTTL.
 	atLeast, keepUntil, earlyTTL time.Duration
+
+	defersResult bool        // RunOnce reports the result, even if the work releases the lock earlier.
+	failed       atomic.Bool // ReleaseFailed has released the lock.
 
 	turn chan struct{} // Serializes renewals, so that an automatic one cannot overwrite a newer note.
 	note *string       // The last note that SetNote has set. Guarded by turn.
@@ -84,10 +87,24 @@ func (l *lease) Err() error {
 }
 
 // Release releases the lock; further calls do nothing. The error wraps ErrLost if the lock was lost
-// earlier. After any other error, the lease expires within the TTL.
-func (l *lease) Release() error {
+// earlier. After any other error, the lease expires within the TTL. A lock with Options.AtLeast stays
+// held for the rest of that time.
+func (l *lease) Release() error { return l.release(false) }
+
+// ReleaseFailed is like Release, and records in the history that the work has failed.
+func (l *lease) ReleaseFailed() error { return l.release(true) }
+
+func (l *lease) release(failed bool) error {
 	if l.released.Swap(true) {
 		return nil
+	}
+	if l.atLeast > 0 && !l.defersResult {
+		return l.finish(failed, false, false)
+	}
+	var result report
+	if failed {
+		l.failed.Store(true)
+		result = l.result(true)
 	}
 	end, state := l.stop()
 	var err error
@@ -97,7 +114,7 @@ func (l *lease) Release() error {
 	case now() < l.keepUntil:
 		l.releaseAfterPeriod()
 	case !l.inDoubt.Load():
-		err = l.releaseMembers(end, report{}, 0)
+		err = l.releaseMembers(end, result, 0)
 	}
 	if state != ErrReleased {
 		return state

@@ -30,15 +30,17 @@ type OnceOptions struct {
 func (c *Client) RunOnce(
 	ctx context.Context, name string, options OnceOptions, work func(*Lock) error,
 ) (ran bool, err error) {
-	l, err := c.acquireOnce(ctx, name, options)
+	l, err := c.acquire(ctx, acquirePath, request{LockID: name, Job: "scheduled"}, []string{name},
+		Options{TTL: options.TTL, Note: options.Note, AtMost: options.AtMost, AtLeast: options.AtLeast})
 	if errors.Is(err, ErrBusy) {
 		return false, nil
 	} else if err != nil {
 		return false, fmt.Errorf("cannot acquire %q: %w", name, err)
 	}
+	l.defersResult = true
 	failed := true // Until work returns, so that a panic counts as a failure.
 	defer func() {
-		if failure := l.finish(failed, options.ReleaseOnFailure); err == nil {
+		if failure := l.finish(failed, options.ReleaseOnFailure, l.released.Swap(true)); err == nil {
 			err = failure
 		}
 	}()
@@ -48,16 +50,14 @@ func (c *Client) RunOnce(
 }
 
 // finish reports the end of a job, and otherwise acts like Release.
-func (l *lease) finish(failed, releaseOnFailure bool) (err error) {
-	wasReleased, rest := l.released.Swap(true), l.keepUntil-now()
+func (l *lease) finish(failed, releaseOnFailure, wasReleased bool) (err error) {
+	rest := l.keepUntil - now()
 	end, state := l.stop()
 	if state == errDetached || wasReleased && rest <= 0 {
 		return nil
 	}
-	result := report{Outcome: "succeeded", RunTime: (now() - l.started).Seconds()}
-	if failed = failed || state != ErrReleased; failed {
-		result.Outcome = "failed"
-	}
+	failed = failed || l.failed.Load() || state != ErrReleased
+	result := l.result(failed)
 	if rest > 0 && !(failed && releaseOnFailure) {
 		err = l.keep(end, result, clamp(rest, 10*time.Millisecond, forever))
 	} else {
@@ -71,7 +71,15 @@ func (l *lease) finish(failed, releaseOnFailure bool) (err error) {
 	return err
 }
 
-// keep shortens a finished job's lease to the rest of its period. Only a loss is an error.
+func (l *lease) result(failed bool) report {
+	result := report{Outcome: "succeeded", RunTime: (now() - l.started).Seconds()}
+	if failed {
+		result.Outcome = "failed"
+	}
+	return result
+}
+
+// keep shortens a finished job's lease to the rest of its period. For RunOnce, only a loss is an error.
 func (l *lease) keep(end time.Duration, result report, rest time.Duration) error {
 	err := l.releaseMembers(end, result, rest)
 	if err == nil || errors.Is(err, ErrLost) {
@@ -79,7 +87,10 @@ func (l *lease) keep(end time.Duration, result report, rest time.Duration) error
 	}
 	defer l.releaseAfterPeriod()
 	if rejected := new(*StatusError); !errors.As(err, rejected) || (*rejected).Status != http.StatusBadRequest {
-		return nil
+		if l.defersResult {
+			return nil
+		}
+		return err
 	}
 	// An older gateway or cluster can only confirm that the job still has the lock.
 	m := l.members[0]
@@ -97,23 +108,4 @@ func (l *lease) releaseAfterPeriod() {
 	if rest := l.keepUntil - now(); rest < l.earlyTTL {
 		time.AfterFunc(rest, func() { _ = l.releaseMembers(now()+cleanupTime, report{}, 0) })
 	}
-}
-
-// acquireOnce takes a lease that covers the minimum hold time, so that a crash cannot free the lock early.
-func (c *Client) acquireOnce(ctx context.Context, name string, options OnceOptions) (*lease, error) {
-	if options.AtLeast < ttlMin || options.AtLeast > 30*24*time.Hour {
-		return nil, fmt.Errorf("invalid AtLeast %v: expected 100ms to 30 days", options.AtLeast)
-	}
-	l, err := c.newLease([]string{name}, "", options.TTL)
-	if err != nil {
-		return nil, err
-	}
-	l.atLeast = options.AtLeast
-	grant, err := l.acquire(ctx, acquirePath, request{LockID: name, Job: "scheduled"},
-		Options{TTL: clamp(l.ttl, l.atLeast, forever), Note: options.Note, AtMost: options.AtMost})
-	if err != nil {
-		return nil, err
-	}
-	l.keepUntil = now() + options.AtLeast
-	return l.start(ctx, grant), nil
 }

@@ -48,6 +48,11 @@ export interface LockOptions {
   limit?: number;
   /** Text that other clients see with the lock (at most 256 bytes). */
   note?: string;
+  /**
+   * Keep the lock this long after the grant (0.1 seconds to 30 days), even after release() or a crash.  The history
+   * lists the hold as a scheduled job, which fails if the work of withLock() throws.
+   */
+  atLeast?: number;
   /** After holding the lock this long, stop renewing it and report it as lost. */
   atMost?: number;
   /** Cancels the acquisition.  It has no effect once the lock is held. */
@@ -80,9 +85,10 @@ export interface Lease {
   check(): void;
   /**
    * Releases the lock; further calls do nothing.  Rejects with LockLostError if the lock was lost earlier.  After any
-   * other error, the lease expires within `ttl`.
+   * other error, the lease expires within `ttl`.  With `failed`, the history records a failure.  A lock with `atLeast`
+   * stays held for the rest of that time.
    */
-  release(): Promise<void>;
+  release(options?: { failed?: boolean }): Promise<void>;
   /**
    * Renews the lease for `ttl` (default: the lock's) and leaves it held for Client.adopt().  This object then behaves
    * as if released.  After an error other than LockLostError, the lock is still held and renewed.  An adopted lock is
@@ -194,6 +200,13 @@ export class Client {
    */
   watch(name: string, options?: WatchOptions): AsyncIterableIterator<State>;
 }
+
+/**
+ * Returns one path component for any string, as in `"pages/" + key(url)`.  Different strings give different results,
+ * which are the same in every client and have no special meaning on a mount.  Unsafe bytes become %XX, and a result of
+ * over 255 bytes is shortened with its SHA-256.
+ */
+export function key(text: string): string;
 
 /** Base class of the client's errors. */
 export class HoldfastError extends Error {

@@ -8,6 +8,7 @@ const {
   HoldfastError, LockBusyError, LockLostError, UnavailableError, checkDuration, checkOptions,
 } = require("./lib/errors");
 const { Gateways } = require("./lib/gateways");
+const { key } = require("./lib/key");
 const { Lock, LockSet, dispose } = require("./lib/lease");
 const { readLock } = require("./lib/read");
 const { Watch } = require("./lib/watch");
@@ -23,7 +24,7 @@ const { Watch } = require("./lib/watch");
  * @param {PublicLock} lock @param {(lock: PublicLock) => T | Promise<T>} work
  * @param {(threw: boolean) => Promise<void>} release @returns {Promise<T>}
  */
-async function runLocked(lock, work, release = () => lock.release()) {
+async function runLocked(lock, work, release) {
   let result;
   try {
     result = await work(lock);
@@ -80,7 +81,8 @@ class Client {
    */
   async withLock(name, options, work) {
     if (typeof work !== "function") throw new TypeError("invalid arguments: expected withLock(name, options, work)");
-    return runLocked(await this.lock(name, options), work);
+    const lock = await this.lock(name, options), isJob = Boolean(options && options.atLeast);
+    return runLocked(lock, work, (threw) => lock.release(threw && isJob ? { failed: true } : undefined));
   }
 
   /** @param {string} name @param {OnceOptions} options @param {(lock: PublicLock) => unknown} work */
@@ -92,12 +94,12 @@ class Client {
     checkDuration(failed, "ttl", ttl);
     let grant;
     try {
-      grant = await acquire(this._gateways, { lock_id: name }, { ttl, ...rest }, atLeast);
+      grant = await acquire(this._gateways, { lock_id: name }, { ttl, atLeast, ...rest });
     } catch (error) {
       if (error instanceof LockBusyError) return false;
       throw error;
     }
-    const lock = new Lock(this._gateways, grant);
+    const lock = new Lock(this._gateways, { ...grant, defersResult: true });
     await runLocked(lock, work, (threw) => lock._finish(threw, releaseOnFailure));
     return true;
   }
@@ -126,4 +128,4 @@ class Client {
   }
 }
 
-module.exports = { Client, HoldfastError, LockBusyError, LockLostError, UnavailableError };
+module.exports = { Client, HoldfastError, LockBusyError, LockLostError, UnavailableError, key };

@@ -4,7 +4,7 @@
 const { randomUUID } = require("node:crypto");
 const os = require("node:os");
 const { now, sleep } = require("./clock");
-const { HoldfastError, LockBusyError, UnavailableError, checkAtMost, checkOptions } = require("./errors");
+const { HoldfastError, LockBusyError, UnavailableError, checkAtMost, checkDuration, checkOptions } = require("./errors");
 const { CLEANUP, detailOf, lacksWaitLeases, rejects } = require("./gateways");
 const { expiryOf, quote } = require("./lease");
 const { Waiter } = require("./wait");
@@ -12,7 +12,7 @@ const { Waiter } = require("./wait");
 /** @typedef {{lock_id: string} | {lock_ids: string[], count?: number}} Target A list with a count is a pool. */
 
 const PROCESS = `${os.hostname().slice(0, 24)}-${process.pid}`;
-const LOCK_OPTIONS = ["ttl", "wait", "shared", "limit", "note", "atMost", "signal"];
+const LOCK_OPTIONS = ["ttl", "wait", "shared", "limit", "note", "atLeast", "atMost", "signal"];
 
 const uniqueId = () => `${PROCESS}-${randomUUID()}`;
 
@@ -47,12 +47,12 @@ function holdsOf(body, names, count, owner_id) {
 
 /**
  * @param {import("./gateways").Gateways} gateways @param {Target} target
- * @param {import("../holdfast").LockOptions} options @param {number} atLeast The period of a job, or 0.
+ * @param {import("../holdfast").LockOptions} options
  * @returns {Promise<import("./lease").Grant>}
  */
-async function acquire(gateways, target, options, atLeast = 0) {
+async function acquire(gateways, target, options) {
   checkOptions(options, LOCK_OPTIONS);
-  const { ttl = 30, wait = 0, shared = false, limit, note, atMost, signal } = options;
+  const { ttl = 30, wait = 0, shared = false, limit, note, atLeast, atMost, signal } = options;
   const names = "lock_ids" in target ? target.lock_ids : [target.lock_id];
   const count = "count" in target ? target.count : undefined;
   const path = count ? "/locks/acquire-any" : "lock_ids" in target ? "/locks/acquire-all" : "/locks/acquire";
@@ -61,6 +61,7 @@ async function acquire(gateways, target, options, atLeast = 0) {
     throw new RangeError(`${failed}: ttl must be at least 0.1 seconds and wait at least 0`);
   }
   checkAtMost(failed, atMost);
+  if (atLeast !== undefined) checkDuration(failed, "atLeast", atLeast);
   if (signal) signal.throwIfAborted();
   // The owner is never reused, so a delayed request cannot affect a later lock.
   const owner_id = uniqueId();
@@ -92,7 +93,7 @@ async function acquire(gateways, target, options, atLeast = 0) {
         confirm = true;
       } else if (request.job && rejects(reply, "job")) { // The gateway or the cluster is older than 0.6.
         Object.assign(request, { ttl: atLeast, job: undefined });
-      } else if (reply.status !== 409 || (atLeast && reply.body.type && !reply.body.delayed)) {
+      } else if (reply.status !== 409 || (atLeast && now() >= waitEnd && reply.body.type && !reply.body.delayed)) {
         // A conflict with a problem type means that the name cannot be locked, so no other host runs the job.
         throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
       } else if (now() >= waitEnd) {

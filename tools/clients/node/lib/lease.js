@@ -15,6 +15,7 @@ const { CLEANUP, detailOf, rejects } = require("./gateways");
  * @property {number} expiry
  * @property {number} [atMost]
  * @property {number} [atLeast] The period of a job.
+ * @property {boolean} [defersResult] runOnce() reports the result, even if the work releases the lock earlier.
  * @property {boolean} [canShorten] The cluster can shorten the lease when the job has finished.
  * @property {string} [adopter] Set if the cluster may have recorded this process as the lease's only adopter.
  */
@@ -65,7 +66,7 @@ async function dispose(release) {
 /** One or more locks that are renewed, lost and released together. */
 class Lease {
   /** @param {Gateways} gateways @param {Grant} grant */
-  constructor(gateways, { holds, ttl, expiry, atMost = Infinity, atLeast, canShorten, adopter }) {
+  constructor(gateways, { holds, ttl, expiry, atMost = Infinity, atLeast, defersResult, canShorten, adopter }) {
     this.owner = holds[0].owner_id;
     // These are not enumerable: logging a lock must not print credentials, and JSON.stringify() fails on a timer.
     for (const key of ["_gateways", "_timer"]) Object.defineProperty(this, key, { writable: true });
@@ -75,6 +76,8 @@ class Lease {
     this._ttl = ttl;
     this._adopter = adopter || undefined;
     this._mayRelease = true;
+    this._releaseFinishesJob = Boolean(atLeast) && !defersResult;
+    this._failed = false;
     this._started = now();
     this._atMost = atMost;
     // With `atLeast`, the grant covers that whole period.  If the lease cannot be shortened, the renewals within the
@@ -157,11 +160,16 @@ class Lease {
     }
   }
 
-  async release() {
+  /** @param {{failed?: boolean}} [options] */
+  async release(options) {
+    // As a bound event handler, this method receives unrelated arguments, such as the name of a signal.
+    if (options && (typeof options === "boolean" || options.constructor === Object)) checkOptions(options, ["failed"]);
     if (this._released) return;
-    const { end, loss } = this._beginRelease();
+    this._failed = Boolean(options && options.failed);
+    if (this._releaseFinishesJob) return this._finish(false, false);
+    const { end, loss } = this._beginRelease(), result = this._failed ? this._result(true) : undefined;
     if (now() < this._periodEnd) this._releaseAfterPeriod();
-    else if (this._mayRelease) await this._releaseHolds(end).catch((error) => Promise.reject(loss || error));
+    else if (this._mayRelease) await this._releaseHolds(end, result).catch((error) => Promise.reject(loss || error));
     if (loss) throw loss;
   }
 
@@ -172,11 +180,16 @@ class Lease {
   async _finish(threw, releaseOnFailure) {
     const wasHeld = !this._released, keep = this._periodEnd - now();
     if (this._outcome === "detached" || (!wasHeld && keep <= 0)) return;
-    const { end, loss } = this._beginRelease(), failed = threw || Boolean(loss);
-    const result = { outcome: failed ? "failed" : "succeeded", run_time: now() - this._started };
+    const { end, loss } = this._beginRelease(), failed = threw || this._failed || Boolean(loss);
+    const result = this._result(failed);
     const keeps = keep > 0 && !(failed && releaseOnFailure);
     const error = await (keeps ? this._keep(end, result, keep) : this._releaseHolds(end, result)).catch((e) => e);
     if (wasHeld && (loss || error)) throw loss || error;
+  }
+
+  /** @param {boolean} failed */
+  _result(failed) {
+    return { outcome: failed ? "failed" : "succeeded", run_time: now() - this._started };
   }
 
   _beginRelease() {

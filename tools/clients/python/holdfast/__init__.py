@@ -15,10 +15,11 @@ sees inherited locks as lost, and can acquire its own with the same client.
 """
 from ._async import AsyncClient, AsyncLock, AsyncLockSet, AsyncWatch
 from ._blocking import Client, Lock, LockSet, Watch
+from ._key import key
 from ._types import Error, Holder, LockBusy, LockInfo, LockLost, State, Unavailable
 
 __all__ = ["AsyncClient", "AsyncLock", "AsyncLockSet", "AsyncWatch", "Client", "Error", "Holder", "Lock", "LockBusy",
-           "LockInfo", "LockLost", "LockSet", "State", "Unavailable", "Watch"]
+           "LockInfo", "LockLost", "LockSet", "State", "Unavailable", "Watch", "key"]
 
 for _error in (Error, LockBusy, LockLost, Unavailable):
     _error.__module__ = __name__  # Tracebacks and pickles use the public name.

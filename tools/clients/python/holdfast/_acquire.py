@@ -43,7 +43,8 @@ class Acquisition:
     _maybe_granted = False
 
     def __init__(self, gateways: Gateways, path: str, target: str | list[str], count: int, ttl: float, wait: float = 0,
-                 shared: bool = False, limit: int | None = None, note: str = "", at_most: float | None = None) -> None:
+                 shared: bool = False, limit: int | None = None, note: str = "", at_most: float | None = None,
+                 at_least: float | None = None) -> None:
         self._failed = f"cannot {self._verb} {target!r}"
         if not wait >= 0:
             raise ValueError(f"{self._failed}: wait must be at least 0 seconds")
@@ -59,6 +60,12 @@ class Acquisition:
                                       "ttl": ttl, "mode": "shared" if shared else "exclusive", "note": note}
         if limit is not None:
             self._body["limit"] = limit
+        if at_least is not None:
+            if not 0.1 <= at_least <= _PERIOD_MAX:
+                raise ValueError(f"{self._failed}: at_least must be between 0.1 seconds and 30 days")
+            # The first lease covers the whole period, so a crash does not free the lock early.
+            self._body.update(ttl=max(at_least, ttl), job="scheduled")
+            self.lease.at_least = at_least
 
     @staticmethod
     def one(gateways: Gateways, name: str, *options: Any) -> Acquisition:
@@ -87,12 +94,8 @@ class Acquisition:
              at_most: float | None) -> Acquisition:
         if not callable(work):
             raise TypeError(f"cannot run {name!r}: work must be a function that takes the lock")
-        if not 0.1 <= at_least <= _PERIOD_MAX:
-            raise ValueError(f"cannot run {name!r}: at_least must be between 0.1 seconds and 30 days")
-        acquisition = Acquisition.one(gateways, name, ttl, 0, False, None, note, at_most)
-        # The first lease covers the whole period, so a crash does not free the lock early.
-        acquisition._body.update(ttl=max(at_least, ttl), job="scheduled")
-        acquisition.lease.at_least = at_least
+        acquisition = Acquisition.one(gateways, name, ttl, 0, False, None, note, at_most, at_least or 0)
+        acquisition.lease.defers_result = True
         return acquisition
 
     async def run(self, wrap: Callable[[Lease], T]) -> T:

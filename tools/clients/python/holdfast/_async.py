@@ -35,37 +35,39 @@ class AsyncClient:
         self._watchers: weakref.WeakSet[Watcher] = weakref.WeakSet()
 
     def lock(self, name: str, *, ttl: float = 30, wait: float = 0, shared: bool = False, limit: int | None = None,
-             note: str = "", at_most: float | None = None) -> _Acquisition[AsyncLock]:
+             note: str = "", at_most: float | None = None, at_least: float | None = None) -> _Acquisition[AsyncLock]:
         """Acquire a lock like Client.lock().  Use the result with `async with`, or await it and call release().
 
         A task that is cancelled during the acquisition, the block or the release does not leave the lock held.
         Without `async with`, call release() in a `finally` clause, because the lock can outlive its task.
         """
-        return _Acquisition(AsyncLock, Acquisition.one(self._gateways, name, ttl, wait, shared, limit, note, at_most))
+        return _Acquisition(AsyncLock,
+                            Acquisition.one(self._gateways, name, ttl, wait, shared, limit, note, at_most, at_least))
 
     def lock_all(self, names: Iterable[str], *, ttl: float = 30, wait: float = 0, shared: bool = False,
-                 limit: int | None = None, note: str = "", at_most: float | None = None) -> _Acquisition[AsyncLockSet]:
+                 limit: int | None = None, note: str = "", at_most: float | None = None,
+                 at_least: float | None = None) -> _Acquisition[AsyncLockSet]:
         """Acquire up to 16 locks, all or none, in any order.  The options and errors are those of lock()."""
         return _Acquisition(AsyncLockSet,
-                            Acquisition.all(self._gateways, names, ttl, wait, shared, limit, note, at_most))
+                            Acquisition.all(self._gateways, names, ttl, wait, shared, limit, note, at_most, at_least))
 
     @overload
     def lock_any(self, names: Iterable[str], *, count: None = None, ttl: float = 30, wait: float = 0,
-                 shared: bool = False, limit: int | None = None, note: str = "",
-                 at_most: float | None = None) -> _Acquisition[AsyncLock]:
+                 shared: bool = False, limit: int | None = None, note: str = "", at_most: float | None = None,
+                 at_least: float | None = None) -> _Acquisition[AsyncLock]:
         ...
 
     @overload
-    def lock_any(self, names: Iterable[str], *, count: int, ttl: float = 30, wait: float = 0,
-                 shared: bool = False, limit: int | None = None, note: str = "",
-                 at_most: float | None = None) -> _Acquisition[AsyncLockSet]:
+    def lock_any(self, names: Iterable[str], *, count: int, ttl: float = 30, wait: float = 0, shared: bool = False,
+                 limit: int | None = None, note: str = "", at_most: float | None = None,
+                 at_least: float | None = None) -> _Acquisition[AsyncLockSet]:
         ...
 
     def lock_any(self, names: Iterable[str], *, count: int | None = None, ttl: float = 30, wait: float = 0,
-                 shared: bool = False, limit: int | None = None, note: str = "",
-                 at_most: float | None = None) -> _Acquisition[Any]:
+                 shared: bool = False, limit: int | None = None, note: str = "", at_most: float | None = None,
+                 at_least: float | None = None) -> _Acquisition[Any]:
         """Acquire one lock of a pool, or `count` of them, like Client.lock_any().  Use the result as with lock()."""
-        acquisition = Acquisition.any(self._gateways, names, count, ttl, wait, shared, limit, note, at_most)
+        acquisition = Acquisition.any(self._gateways, names, count, ttl, wait, shared, limit, note, at_most, at_least)
         return _Acquisition(AsyncLock if count is None else AsyncLockSet, acquisition)
 
     def adopt(self, name: str, owner: str, token: int, *, ttl: float = 30,
@@ -139,8 +141,9 @@ class _Acquisition(Coroutine[Any, Any, H]):
         self._lock = await self._coroutine
         return await self._lock.__aenter__()
 
-    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        await self._lock.__aexit__(kind)
+    async def __aexit__(self, kind: type[BaseException] | None, exception: BaseException | None = None,
+                        *_: object) -> None:
+        await self._lock.__aexit__(kind, exception)
 
 
 class _Lost(asyncio.Event):
@@ -184,17 +187,18 @@ class _Held:
         """Stop renewing the lock without releasing it, like Lock.detach()."""
         await self._lease.detach(ttl)
 
-    async def release(self) -> None:
+    async def release(self, *, failed: bool = False) -> None:
         """Release the lock like Lock.release().  A cancellation takes effect after the release."""
-        await self._lease.release()
+        await self._lease.release(failed)
 
     async def __aenter__(self: H) -> H:
         self.check()
         return self
 
-    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+    async def __aexit__(self, kind: type[BaseException] | None, exception: BaseException | None = None,
+                        *_: object) -> None:
         try:
-            await self.release()
+            await self.release(failed=self._lease.fails_job(exception))
         except Error as error:
             report_release_error(error, kind)
 

@@ -45,7 +45,7 @@ class Client:
         self._gateways = Gateways(url, token, basic_auth, ca_file, timeout)
 
     def lock(self, name: str, *, ttl: float = 30, wait: float = 0, shared: bool = False, limit: int | None = None,
-             note: str = "", at_most: float | None = None) -> Lock:
+             note: str = "", at_most: float | None = None, at_least: float | None = None) -> Lock:
         """Acquire the lock `name` and return it.  Locks are not reentrant: each call is a new owner.
 
         ttl:     Length of the lease (at least 0.1).  The lock outlives a crashed holder by at most this long.
@@ -54,38 +54,44 @@ class Client:
         limit:   Take one of this many semaphore slots.
         note:    Text that other clients see with the lock (at most 256 bytes).
         at_most: After holding the lock this long, stop renewing it and report it as lost.
+        at_least: Keep the lock this long after the grant (0.1 seconds to 30 days), even after release() or a crash.
+                 The history lists the hold as a scheduled job, which fails if its `with` block raises.
 
         Raises LockBusy, Unavailable, or Error if the gateway rejects the request.
         """
         reject_async_caller(name)
-        return Acquisition.one(self._gateways, name, ttl, wait, shared, limit, note, at_most).run_blocking(Lock)
+        acquisition = Acquisition.one(self._gateways, name, ttl, wait, shared, limit, note, at_most, at_least)
+        return acquisition.run_blocking(Lock)
 
     def lock_all(self, names: Iterable[str], *, ttl: float = 30, wait: float = 0, shared: bool = False,
-                 limit: int | None = None, note: str = "", at_most: float | None = None) -> LockSet:
+                 limit: int | None = None, note: str = "", at_most: float | None = None,
+                 at_least: float | None = None) -> LockSet:
         """Acquire up to 16 locks, all or none, in any order.  The options and errors are those of lock()."""
         reject_async_caller(names)
-        return Acquisition.all(self._gateways, names, ttl, wait, shared, limit, note, at_most).run_blocking(LockSet)
+        acquisition = Acquisition.all(self._gateways, names, ttl, wait, shared, limit, note, at_most, at_least)
+        return acquisition.run_blocking(LockSet)
 
     @overload
     def lock_any(self, names: Iterable[str], *, count: None = None, ttl: float = 30, wait: float = 0,
-                 shared: bool = False, limit: int | None = None, note: str = "", at_most: float | None = None) -> Lock:
+                 shared: bool = False, limit: int | None = None, note: str = "", at_most: float | None = None,
+                 at_least: float | None = None) -> Lock:
         ...
 
     @overload
-    def lock_any(self, names: Iterable[str], *, count: int, ttl: float = 30, wait: float = 0,
-                 shared: bool = False, limit: int | None = None, note: str = "",
-                 at_most: float | None = None) -> LockSet:
+    def lock_any(self, names: Iterable[str], *, count: int, ttl: float = 30, wait: float = 0, shared: bool = False,
+                 limit: int | None = None, note: str = "", at_most: float | None = None,
+                 at_least: float | None = None) -> LockSet:
         ...
 
     def lock_any(self, names: Iterable[str], *, count: int | None = None, ttl: float = 30, wait: float = 0,
-                 shared: bool = False, limit: int | None = None, note: str = "",
-                 at_most: float | None = None) -> Lock | LockSet:
+                 shared: bool = False, limit: int | None = None, note: str = "", at_most: float | None = None,
+                 at_least: float | None = None) -> Lock | LockSet:
         """Acquire one free lock of a pool of up to 64.  The options and errors are those of lock().
 
         With `count` (at most 16), acquire that many locks, all or none, and return a LockSet.
         """
         reject_async_caller(names)
-        acquisition = Acquisition.any(self._gateways, names, count, ttl, wait, shared, limit, note, at_most)
+        acquisition = Acquisition.any(self._gateways, names, count, ttl, wait, shared, limit, note, at_most, at_least)
         return acquisition.run_blocking(Lock) if count is None else acquisition.run_blocking(LockSet)
 
     def adopt(self, name: str, owner: str, token: int, *, ttl: float = 30, at_most: float | None = None) -> Lock:
@@ -181,27 +187,29 @@ class _Held:
         """
         _scheduler.run(self._lease.detach(ttl))
 
-    def release(self) -> None:
+    def release(self, *, failed: bool = False) -> None:
         """Release the lock.  Further calls, and calls in a forked child, do nothing.
 
+        With `failed`, the history records a failure.  A lock with `at_least` stays held for the rest of that time.
         Raises LockLost if the lock was lost earlier.  After any other Error, the lease expires within `ttl`.
         """
         # A finalizer can call this method on the scheduler thread, or after that thread has stopped.
         if sys.is_finalizing():
             return
         if _scheduler.is_current():
-            _scheduler.submit(self._lease.release())
+            _scheduler.submit(self._lease.release(failed))
         else:
-            self._lease.release_blocking()
+            self._lease.release_blocking(failed)
 
     def __enter__(self: H) -> H:
         self.check()
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+    def __exit__(self, kind: type[BaseException] | None, exception: BaseException | None = None,
+                 *_: object) -> None:
         """Release the lock.  Raise LockLost if it was lost, unless the block raised; only log other failures."""
         try:
-            self.release()
+            self.release(failed=self._lease.fails_job(exception))
         except Error as error:
             report_release_error(error, kind)
 

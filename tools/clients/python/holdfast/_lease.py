@@ -53,14 +53,15 @@ class Lease:
 
     registry: Registry
     on_loss: Callable[[], object] | None = None
-    at_least = 0.0  # The minimum hold time of run_once().
+    at_least = 0.0  # The minimum hold time of a job.
+    defers_result = False  # run_once() reports the result, even if the work releases the lock earlier.
     period_end = 0.0  # The end of the minimum hold time.
     at_most = math.inf
     can_shorten = True  # The cluster can shorten the lease when the job has finished.
     adopter = ""  # Set if the cluster may have recorded this process as the lease's only adopter.
     task: asyncio.Task[None] | None = None  # The wait or the latest renewal.
     waiter: Waiter | None = None
-    _registered = _detached = False
+    _registered = _detached = _work_failed = False
     _started = math.inf
     _result: dict[str, Any] | None = None  # The fields that report the end of a job.
     _note: str | None = None  # Renewals repeat the latest note, in case a delayed request replaces it.
@@ -299,10 +300,9 @@ class Lease:
             loop.call_soon_threadsafe(loop.call_later, rest,
                                       lambda: spawn(self.send_releases(now() + self._term, True)))
 
-    async def _keep(self, end: float) -> None:
+    async def _keep(self, name: str, end: float) -> None:
         """Shorten a finished job's lease to the rest of its period."""
-        name, shortened = self.names[0], False
-        failed = f"cannot finish the job {name!r}"
+        failed, shortened = f"cannot finish the job {name!r}", False
         try:
             body = {"keep": max(0.01, self.period_end - now()), **self._release_body(name)}
             response = await self.gateways.call(failed, Request("/locks/release", body, "release"), end)
@@ -318,30 +318,50 @@ class Lease:
             if not shortened:
                 self._release_after_period()
 
-    async def finish(self, exception: BaseException | None, release_on_failure: bool) -> None:
-        """Report the end of a job, and handle errors as the end of a `with` block does."""
-        if self.is_inherited() or self._detached or (self.released and now() >= self.period_end):
-            return
+    def fails_job(self, exception: BaseException | None) -> bool:
+        """Return whether this lease belongs to a job, and the exception that ended its work is a failure."""
         succeeded = exception is None or (isinstance(exception, SystemExit) and not exception.code)
-        raised = None if exception is None else type(exception)
-        was_held, failed = next(self._stops) == 0, self.is_lost() or not succeeded
-        keeps = now() < self.period_end and not (failed and release_on_failure)
+        return bool(self.at_least) and not succeeded
+
+    def _set_result(self, failed: bool) -> None:
+        self._work_failed = self._work_failed or failed
+        self._result = {"outcome": "failed" if self._work_failed else "succeeded", "run_time": now() - self._started}
+
+    async def _release_job(self, failed: bool, release_on_failure: bool, was_held: bool) -> None:
+        """Report a job's result, and release its locks at the end of the minimum hold time."""
+        self._set_result(self.is_lost() or failed)
+        keeps = now() < self.period_end and not (self._work_failed and release_on_failure)
         end = now() + max(CLEANUP, min(self.remaining(), self.gateways.timeout))
-        self._result = {"outcome": "failed" if failed else "succeeded", "run_time": now() - self._started}
         self.released = True
         self._cancel()
         try:
-            await uninterrupted(lambda: self._keep(end) if keeps else self.send_releases(end, False))
-        except Error as error:
-            report_release_error(error, raised)
+            await uninterrupted(lambda: _each(self.names, lambda name: self._keep(name, end)) if keeps
+                                else self.send_releases(end, False))
+        except Error:
+            if not self._loss:
+                raise
         finally:
             self.forget()
         if self._loss and was_held:
-            report_release_error(LockLost(self._loss), raised)
+            raise LockLost(self._loss)
 
-    async def release(self) -> None:
+    async def finish(self, exception: BaseException | None, release_on_failure: bool) -> None:
+        """Complete run_once(), and handle errors as the end of a `with` block does."""
+        if self.is_inherited() or self._detached or (self.released and now() >= self.period_end):
+            return
+        try:
+            await self._release_job(self.fails_job(exception), release_on_failure, next(self._stops) == 0)
+        except Error as error:
+            report_release_error(error, None if exception is None else type(exception))
+
+    async def release(self, failed: bool = False) -> None:
         if self.is_inherited() or next(self._stops) > 0:  # A child must not release its parent's lock.
             return
+        if self.at_least and not self.defers_result:
+            await self._release_job(failed, False, True)
+            return
+        if failed:
+            self._set_result(True)
         end = now() + self._stop(self.gateways.timeout)
         self._cancel()
         try:
@@ -359,9 +379,14 @@ class Lease:
         if self._loss:
             raise LockLost(self._loss)
 
-    def release_blocking(self) -> None:
+    def release_blocking(self, work_failed: bool) -> None:
         try:
-            if self.is_inherited() or next(self._stops) > 0:
+            if self.is_inherited():
+                return
+            if self.at_least or work_failed:
+                _scheduler.run(self.release(work_failed))
+                return
+            if next(self._stops) > 0:
                 return
             end = now() + self._stop(self.gateways.timeout)
             if self.needs_release:
