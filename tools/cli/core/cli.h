@@ -434,8 +434,9 @@ bool holder_is_process(const struct holder *h);
 /* Return true unless a mount or the CLI generated the owner. */
 bool holder_chose_owner(const struct holder *h);
 
-/* Append "alice: backup.sh (4242) on web1", "SUBJECT: OWNER_ID via gw1" for an HTTP client, or
- * else the owner.  The text is not escaped. */
+/* Append "alice: backup.sh (4242) on web1", "SUBJECT: OWNER_ID via gw1" for an HTTP client,
+ * "SUBJECT: shop.py (4242) on web1 via gw1" for a client library, or else the owner.  The text
+ * is not escaped. */
 void holder_describe(struct buf *out, const struct holder *h);
 
 /* Append what blocks a waiter for `wanted`, such as "db/migrate, held by HOLDER".  The text is not

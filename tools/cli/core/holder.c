@@ -4,8 +4,11 @@
 #include "raftstore/base/proc.h"
 
 #include <pwd.h>
+#include <regex.h>
 #include <stdio.h>
 #include <unistd.h>
+
+#define LIBRARY_ID "^([A-Za-z0-9_.-]+)@([A-Za-z0-9_.-]+)-([0-9]+)-[0-9a-f]{16}$"
 
 static ProtobufCBinaryData bounded(const char *name)
 {
@@ -96,6 +99,25 @@ static void add_process(struct buf *out, const struct holder *h)
         buf_printf(out, " in %.*s", (int)(h->owner.size - n), owner + n);
 }
 
+/* Append a client library's ID, "PROGRAM@HOST-PID-RANDOM", as "PROGRAM (PID) on HOST", and any other
+ * ID unchanged.  The client chooses the ID, so only portable characters are accepted as names. */
+static void add_client_id(struct buf *out, struct bytes id)
+{
+    static regex_t form;
+    static bool is_compiled;
+    char text[LOCK_OWNER_BYTES_MAX + 1];
+    regmatch_t match[4];
+    if (!is_compiled)
+        is_compiled = regcomp(&form, LIBRARY_ID, REG_EXTENDED) == 0;
+    (void)snprintf(text, sizeof text, "%.*s", (int)id.size, (const char *)id.data);
+    if (!is_compiled || strlen(text) != id.size || regexec(&form, text, 4, match, 0) != 0) {
+        add(out, id);
+        return;
+    }
+    text[match[1].rm_eo] = text[match[2].rm_eo] = text[match[3].rm_eo] = '\0';
+    buf_printf(out, "%s (%s) on %s", text, text + match[3].rm_so, text + match[2].rm_so);
+}
+
 /* Append the owner "http/SUBJECT/OWNER_ID" as "SUBJECT: OWNER_ID" or "SUBJECT: ADOPTER".  A gateway
  * without authentication leaves the subject empty. */
 static void add_http_client(struct buf *out, struct bytes owner, struct bytes adopter)
@@ -109,7 +131,7 @@ static void add_http_client(struct buf *out, struct bytes owner, struct bytes ad
     }
     if (slash > subject)
         buf_printf(out, "%.*s: ", (int)(slash - subject), subject);
-    add(out, adopter.size > 0 ? adopter : bytes_of(slash + 1, (size_t)(end - slash - 1)));
+    add_client_id(out, adopter.size > 0 ? adopter : bytes_of(slash + 1, (size_t)(end - slash - 1)));
 }
 
 void holder_describe(struct buf *out, const struct holder *h)

@@ -41,8 +41,11 @@ static void print_one_hold(const Hf__Hold *h)
                  lock_kind_name(h->kind), (unsigned long long)WIRE_SHOWN_TOKEN(h));
     print_field("owner", pack_bytes(h->owner));
     print_holder(h);
-    (void)printf("  %-10s pid %u, uid %u\n", "process", h->pid, h->uid);
     struct wire_origin origin = wire_hold_origin(h);
+    if (!origin.is_gateway)
+        (void)printf("  %-10s pid %u, uid %u\n", "process", h->pid, h->uid);
+    else if (h->program.len > 0)
+        print_field("adopter", pack_bytes(h->program));
     if (origin.host.size > 0)
         print_field(origin.is_gateway ? "via" : "host", origin.host);
     if (h->start != 0 || h->end_inverted != 0)

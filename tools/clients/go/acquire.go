@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -143,8 +142,7 @@ func (c *Client) newLease(names []string, owner string, ttl time.Duration) (*lea
 	if err != nil {
 		return nil, err
 	}
-	host, _ := os.Hostname()
-	id = fmt.Sprintf("%.24s-%d-%s", host, os.Getpid(), id)
+	id = ownerPrefix + id[:16]
 	if owner == "" { // The owner is never reused, so a delayed request cannot affect a later lock.
 		owner = id
 	}

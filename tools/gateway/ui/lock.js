@@ -257,7 +257,7 @@ export class LockView {
         ),
       ],
       ...(hold.note ? [["Note", other("span", hold.note, { class: "note" })]] : []),
-      ...(hold.owner_id && (hold.pid || hold.program)
+      ...(hold.owner_id && (hold.pid || !whoOf(hold).endsWith(hold.owner_id))
         ? [["Owner", other("span", hold.owner_id, { class: "note soft" })]]
         : []),
     ];

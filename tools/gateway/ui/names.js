@@ -123,12 +123,16 @@ export function quoted(text) {
 // Matches the owner string that the `holdfast` command generates: HOST:PID:UID:RANDOM.
 const CLI_OWNER = /^([^:]+):\d+:\d+:[0-9a-f]{16}$/;
 
+// Matches the owner ID that a client library generates: PROGRAM@HOST-PID-RANDOM.
+const LIBRARY_OWNER = /^([\w.-]+)@([\w.-]+)-(\d+)-[0-9a-f]{16}$/;
+
 // Return a label for a holder or waiter, such as "alice: backup.sh (4242)".  An HTTP client is shown by its subject and
 // owner ID.  Events and older versions lack the user and program, so the PID or the owner string takes their place.
 export function whoOf({ kind, pid, user, program, subject, owner_id: owner }) {
   let what = owner ?? "unknown owner";
   if (program) what = pid ? `${program} (${pid})` : program;
   else if (pid && (kind !== "api" || CLI_OWNER.test(owner))) what = `process ${pid}`;
+  else if (!pid) what = what.replace(LIBRARY_OWNER, "$1 ($3) on $2");
   // A mount's owner string ends with "@CONTAINER", after its last slash.
   const container = pid && kind !== "api" && owner?.match(/\/[^/@]*@([^/@]+)$/);
   if (container) what += ` in ${container[1]}`;

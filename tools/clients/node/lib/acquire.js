@@ -1,20 +1,16 @@
 // Acquisition of one lock, a set, or members of a pool.
 "use strict";
 
-const { randomUUID } = require("node:crypto");
-const os = require("node:os");
 const { now, sleep } = require("./clock");
 const { HoldfastError, LockBusyError, UnavailableError, checkAtMost, checkDuration, checkOptions } = require("./errors");
 const { CLEANUP, detailOf, lacksWaitLeases, rejects } = require("./gateways");
 const { expiryOf, quote } = require("./lease");
+const { uniqueId } = require("./owner");
 const { Waiter } = require("./wait");
 
 /** @typedef {{lock_id: string} | {lock_ids: string[], count?: number}} Target A list with a count is a pool. */
 
-const PROCESS = `${os.hostname().slice(0, 24)}-${process.pid}`;
 const LOCK_OPTIONS = ["ttl", "wait", "shared", "limit", "note", "atLeast", "atMost", "signal"];
-
-const uniqueId = () => `${PROCESS}-${randomUUID()}`;
 
 /**
  * Removes a failed acquisition from the queue, and releases what it may have been granted.  Ignores failures.
@@ -119,4 +115,4 @@ async function acquire(gateways, target, options) {
   }
 }
 
-module.exports = { LOCK_OPTIONS, acquire, uniqueId };
+module.exports = { LOCK_OPTIONS, acquire };

@@ -1,13 +1,13 @@
 // Adoption of a lease that another process has detached.
 "use strict";
 
-const { uniqueId } = require("./acquire");
 const { now } = require("./clock");
 const {
   HoldfastError, LockBusyError, LockLostError, UnavailableError, checkAtMost, checkDuration, checkOptions,
 } = require("./errors");
 const { detailOf, rejects } = require("./gateways");
 const { expiryOf, renewalOptions } = require("./lease");
+const { uniqueId } = require("./owner");
 
 const UNCERTAIN_MAX = 1024;
 

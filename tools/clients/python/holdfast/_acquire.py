@@ -5,14 +5,13 @@ The caller's own task or thread sends the first request, so a free lock costs no
 from __future__ import annotations
 
 import asyncio
-import os
-import socket
 from collections.abc import Callable, Iterable
 from typing import Any
 
 from . import _scheduler
 from ._gateways import CLEANUP, Gateways, Request, Response
 from ._lease import Lease
+from ._owner import new_owner
 from ._registry import Registry
 from ._tasks import T, now, process_id, spawn
 from ._types import LockBusy, LockLost, Unavailable
@@ -49,7 +48,7 @@ class Acquisition:
         if not wait >= 0:
             raise ValueError(f"{self._failed}: wait must be at least 0 seconds")
         # The owner is never reused, so a delayed request cannot affect a later lock.
-        owner = f"{socket.gethostname()[:24]}-{os.getpid()}-{os.urandom(16).hex()}"
+        owner = new_owner()
         self.lease = Lease(self._failed, gateways, target, owner, ttl)
         if at_most is not None:
             if not at_most > 0:
