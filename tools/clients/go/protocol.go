@@ -78,6 +78,8 @@ type response struct {
 	Type, Detail, Field   string
 	Queued, Delayed, Lost bool
 	Generation            string
+	ExpiresAt             string `json:"expires_at"`
+	Waiters               int
 
 	poll             pollFields
 	status           int

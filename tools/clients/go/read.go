@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 )
 
 // Holder is one holder of a lock.
@@ -28,16 +29,27 @@ type LockInfo struct {
 	Holders []Holder
 	// Limit is the number of slots of a semaphore, or 0. If the holders disagree, the smallest applies.
 	Limit int
+	// ExpiresAt is when the first holder's lock expires unless it is renewed, or zero if that is unknown.
+	// Only Get sets it and Waiters, because a watch does not follow renewals or waiters.
+	ExpiresAt time.Time
+	// Waiters is the number of queued requests.
+	Waiters int
 }
 
-// Get reads the holders of the lock name. It returns nil if the lock is free.
+// Get reads the holders, expiry and number of waiters of the lock name. It returns nil if the lock is free.
 func (c *Client) Get(ctx context.Context, name string) (*LockInfo, error) {
-	get := func(path string) (*response, error) {
-		return c.call(ctx, path, nil, now()+c.timeout, callOptions{kind: kindRead})
+	var r *response
+	get := func(path string) (_ *response, err error) {
+		r, err = c.call(ctx, path, nil, now()+c.timeout, callOptions{kind: kindRead})
+		return r, err
 	}
 	info, err := readLock(get, name)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read %q: %w", name, err)
+	}
+	if info != nil {
+		info.ExpiresAt, _ = time.Parse(time.RFC3339, r.ExpiresAt)
+		info.Waiters = r.Waiters
 	}
 	return info, nil
 }
@@ -72,7 +84,8 @@ func (f lockFields) info() *LockInfo {
 			holders[i].Note = *hold.Note
 		}
 	}
-	return &LockInfo{f.LockID, holders[0].Owner, holders[0].Token, holders[0].Note, holders, f.Limit}
+	h := holders[0]
+	return &LockInfo{Name: f.LockID, Owner: h.Owner, Token: h.Token, Note: h.Note, Holders: holders, Limit: f.Limit}
 }
 
 func readLock(get getter, name string) (*LockInfo, error) {

@@ -134,6 +134,13 @@ export interface LockInfo extends Omit<Holder, "shared"> {
   readonly limit?: number;
 }
 
+export interface LockDetails extends LockInfo {
+  /** When the first holder's lock expires unless it is renewed, or null if that is unknown. */
+  readonly expiresAt: Date | null;
+  /** The number of queued requests. */
+  readonly waiters: number;
+}
+
 export interface WatchOptions {
   /** Watch all locks whose names start with the given text. */
   prefix?: boolean;
@@ -190,8 +197,8 @@ export class Client {
    * another call has adopted it and not detached it.  This process can repeat a failed call.
    */
   adopt(name: string, owner: string, token: number, options?: AdoptOptions): Promise<Lock>;
-  /** Reads the holders of a lock.  Resolves to null if it is free. */
-  get(name: string, options?: { signal?: AbortSignal }): Promise<LockInfo | null>;
+  /** Reads the holders, expiry and number of waiters of a lock.  Resolves to null if it is free. */
+  get(name: string, options?: { signal?: AbortSignal }): Promise<LockDetails | null>;
   /**
    * Yields the present state, and then the newest state after each change; short-lived states can be skipped.  About 5
    * seconds after losing the cluster at the latest, it yields a state that is not `current`, and tries all gateways

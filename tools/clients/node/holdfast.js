@@ -10,7 +10,7 @@ const {
 const { Gateways } = require("./lib/gateways");
 const { key } = require("./lib/key");
 const { Lock, LockSet, dispose } = require("./lib/lease");
-const { readLock } = require("./lib/read");
+const { detailsOf, readLock } = require("./lib/read");
 const { Watch } = require("./lib/watch");
 
 /** @typedef {import("./holdfast").Client} PublicClient */
@@ -116,7 +116,8 @@ class Client {
   async get(name, options = {}) {
     checkOptions(options, ["signal"]);
     const failed = `cannot read "${name}"`, end = now() + this._gateways.timeout;
-    return readLock((path) => this._gateways.request(failed, path, null, end, options.signal, { kind: "read" }), name);
+    return readLock(
+      (path) => this._gateways.request(failed, path, null, end, options.signal, { kind: "read" }), name, detailsOf);
   }
 
   /** @param {string} name @param {import("./holdfast").WatchOptions} options */

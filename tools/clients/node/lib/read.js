@@ -61,11 +61,23 @@ function infoOf(lock) {
   return Object.freeze({ name: String(lock.lock_id), owner, token, note, ...limitOf([lock, ...holds]), holders });
 }
 
-/** @param {Get} get @param {string} name */
-async function readLock(get, name) {
+/**
+ * Adds the fields that a watch omits, because it does not follow renewals or waiters.
+ * @param {import("./gateways").Fields} lock @returns {import("../holdfast").LockDetails}
+ */
+function detailsOf(lock) {
+  const expiresAt = lock.expires_at ? new Date(String(lock.expires_at)) : null;
+  return Object.freeze({ ...infoOf(lock), expiresAt, waiters: Number(lock.waiters) || 0 });
+}
+
+/**
+ * @template T
+ * @param {Get} get @param {string} name @param {(lock: import("./gateways").Fields) => T} parse
+ */
+async function readLock(get, name, parse) {
   const reply = await get(lockPath(name));
   if (reply.body.type === FREE) return null;
-  if (reply.status === 200 && reply.body.version) return infoOf(reply.body);
+  if (reply.status === 200 && reply.body.version) return parse(reply.body);
   throw new HoldfastError(`cannot read "${name}": ${detailOf(reply)}`, reply.status);
 }
 
@@ -75,7 +87,7 @@ async function readLock(get, name) {
  */
 async function readNames(get, names, locks) {
   for (const name of names) {
-    const info = await readLock(get, name);
+    const info = await readLock(get, name, infoOf);
     if (info) locks.set(name, info);
     else locks.delete(name);
   }
@@ -90,7 +102,7 @@ async function readPrefix(get, prefix) {
     if (!Array.isArray(reply.body.locks)) throw new HoldfastError(detailOf(reply), reply.status);
     for (const lock of reply.body.locks) {
       // A listing has only the first holder.  It escapes invalid UTF-8, and a read does not find the escaped name.
-      const info = lock.n_holds > 1 && (await readLock(get, lock.lock_id).catch(ignoreRefusal));
+      const info = lock.n_holds > 1 && (await readLock(get, lock.lock_id, infoOf).catch(ignoreRefusal));
       locks.set(lock.lock_id, info || infoOf(lock));
     }
     if (!reply.body.cursor) return locks;
@@ -98,4 +110,4 @@ async function readPrefix(get, prefix) {
   }
 }
 
-module.exports = { eventsPath, ignoreRefusal, listPath, readLock, readNames, readPrefix };
+module.exports = { detailsOf, eventsPath, ignoreRefusal, listPath, readLock, readNames, readPrefix };

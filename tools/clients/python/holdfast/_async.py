@@ -93,7 +93,7 @@ class AsyncClient:
         return True
 
     async def get(self, name: str) -> LockInfo | None:
-        """Return the holders of the lock `name`, or None if it is free."""
+        """Return the holders, expiry and number of waiters of the lock `name`, or None if it is free."""
         return await read(self._gateways, name)
 
     def watch(self, name: str, prefix: bool = False) -> AsyncWatch:

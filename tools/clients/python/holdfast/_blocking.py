@@ -131,7 +131,7 @@ class Client:
         return True
 
     def get(self, name: str) -> LockInfo | None:
-        """Return the holders of the lock `name`, or None if it is free."""
+        """Return the holders, expiry and number of waiters of the lock `name`, or None if it is free."""
         return read_blocking(self._gateways, name)
 
     def watch(self, name: str, prefix: bool = False) -> Watch:

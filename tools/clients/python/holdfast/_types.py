@@ -37,10 +37,18 @@ class Holder:
 
 @dataclass(frozen=True)
 class LockInfo:
-    """A held lock.  `owner`, `token` and `note` describe the first of its holders."""
+    """A held lock.  `owner`, `token` and `note` describe the first of its holders.
+
+    expires_at: The Unix time at which the first holder's lock expires unless it is renewed, or None if it is unknown.
+    waiters:    The number of queued requests.
+
+    Only get() sets these two fields, and comparisons ignore them.  In a watch, they are None.
+    """
 
     name: str
     holders: tuple[Holder, ...]
+    expires_at: float | None = field(default=None, compare=False)
+    waiters: int | None = field(default=None, compare=False)
 
     @property
     def owner(self) -> str:

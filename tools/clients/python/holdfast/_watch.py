@@ -6,6 +6,7 @@ import contextlib
 import math
 import random
 from collections.abc import Callable
+from datetime import datetime
 from typing import Any
 from urllib.parse import quote
 
@@ -49,15 +50,22 @@ def _parse_read(failed: str, response: Response) -> LockInfo | None:
     raise response.error(failed)
 
 
+def _parse_get(failed: str, response: Response) -> LockInfo | None:
+    """Add the fields that a watch omits, because it does not follow renewals or waiters."""
+    info, expiry = _parse_read(failed, response), response.body.get("expires_at")
+    expires_at = datetime.fromisoformat(expiry.replace("Z", "+00:00")).timestamp() if expiry else None
+    return info and LockInfo(info.name, info.holders, expires_at, response.body.get("waiters", 0))
+
+
 async def read(gateways: Gateways, name: str) -> LockInfo | None:
     failed, request = f"cannot read {name!r}", Request(_path(name), kind="read")
-    return _parse_read(failed, await gateways.call(failed, request, now() + gateways.timeout))
+    return _parse_get(failed, await gateways.call(failed, request, now() + gateways.timeout))
 
 
 def read_blocking(gateways: Gateways, name: str) -> LockInfo | None:
     failed, request = f"cannot read {name!r}", Request(_path(name))
     response = gateways.call_blocking(Registry.of_scheduler(), failed, request, now() + gateways.timeout)
-    return _parse_read(failed, response) if response else _scheduler.run(read(gateways, name))
+    return _parse_get(failed, response) if response else _scheduler.run(read(gateways, name))
 
 
 class _Subscription:
