@@ -11,6 +11,12 @@ import (
 	"unicode/utf8"
 )
 
+// In an outage, a call returns within two seconds of its wait limit.
+const (
+	overtime    = 1250 * time.Millisecond // Time for the last request of a wait.
+	lateCleanup = 250 * time.Millisecond  // Time for the release after it, which then continues in the background.
+)
+
 // Options configures one lock. The zero value takes an exclusive lock without waiting.
 type Options struct {
 	// TTL is the length of the lease: at least 100 ms, and 30 seconds by default. The lock outlives
@@ -192,7 +198,7 @@ func (l *lease) acquire(ctx context.Context, path string, body request, options 
 func (l *lease) abandon(ctx context.Context, w *waiter) {
 	end := now() + cleanupTime
 	send := func(body request) (*response, error) {
-		return l.client.call(detached{ctx}, "/locks/release", &body, end, callOptions{kind: kindAbandon})
+		return l.client.call(detached{ctx}, "/locks/release", &body, end, callOptions{kind: kindAbandon, endMax: forever})
 	}
 	_ = l.each(func(m *member) error {
 		body := m.hold
@@ -209,26 +215,42 @@ func (l *lease) abandon(ctx context.Context, w *waiter) {
 
 func (l *lease) awaitGrant(ctx context.Context, path string, body request, options Options) (r *response, err error) {
 	c := l.client
+	waitEnd := now() + clamp(options.Wait, 0, forever)
+	end, endMax := waitEnd+c.timeout, waitEnd+c.timeout
+	if options.Wait > 0 && c.timeout > overtime {
+		end = waitEnd + overtime
+	}
+	cleanUp := func(w *waiter) {
+		patience := forever
+		if options.Wait > 0 && now() >= end {
+			patience = lateCleanup
+		}
+		pending, done := context.WithTimeout(context.Background(), patience)
+		go func() {
+			defer done()
+			l.abandon(ctx, w)
+		}()
+		<-pending.Done()
+	}
 	var w *waiter
 	defer func() {
 		switch {
 		case err == nil:
 		case w != nil && w.uncertain:
 			w.abandon(func() { l.abandon(ctx, w) })
-			l.abandon(ctx, w)
+			cleanUp(w)
 		case !errors.Is(err, ErrBusy) && !errors.As(err, new(*StatusError)):
-			l.abandon(ctx, nil) // A request without a response may have been granted.
+			cleanUp(nil) // A request without a response may have been granted.
 		}
 	}()
 	body.TTL, body.Limit, body.Note = options.TTL.Seconds(), options.Limit, &options.Note
 	if options.Shared {
 		body.Mode = "shared"
 	}
-	waitEnd := now() + clamp(options.Wait, 0, forever)
 	queue := false // The first request does not wait, because a free lock needs no wait lease.
-	for end := waitEnd + c.timeout; now() < end; {
+	for now() < end {
 		if !queue {
-			r, err = c.call(ctx, path, &body, end, callOptions{kind: kindAcquire})
+			r, err = c.call(ctx, path, &body, end, callOptions{kind: kindAcquire, endMax: endMax})
 		} else if w, err = c.newWaiter(ctx, l.ttl); err == nil {
 			if r, err = w.wait(ctx, path, body, waitEnd, end); err == nil && r.lacksWaitLeases() {
 				plain := body // call sets the field Wait.

@@ -76,8 +76,8 @@ type Config struct {
 	// CAFile is a PEM file with the CAs to trust instead of the system's. It is reloaded if
 	// verification fails. The default is $HOLDFAST_CA_FILE.
 	CAFile string
-	// Timeout is how long to retry a request (an acquire: after its Wait) while the service is
-	// unavailable. The default is 15 seconds.
+	// Timeout is how long to retry a request while the service is unavailable. The default is 15 seconds.
+	// A call with Options.Wait instead returns ErrUnavailable within two seconds of that limit.
 	Timeout time.Duration
 }
 

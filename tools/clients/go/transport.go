@@ -43,6 +43,7 @@ type callOptions struct {
 	kind    callKind
 	waitEnd time.Duration // The time until which the gateway may hold an acquire or a poll.
 	attempt time.Duration // A short initial timeout for each attempt, if a wait lease depends on the request.
+	endMax  time.Duration // While the gateways respond to other requests, the time limit moves up to this time.
 }
 
 // call sends a request to each gateway in turn, until one gives a final response or the time end is
@@ -54,11 +55,11 @@ func (c *Client) call(
 		return c.retry(ctx, path, body, end, options)
 	}
 	deadline := func() time.Duration {
-		if options.kind != kindAbandon {
+		if options.endMax <= end {
 			return end
 		}
-		// Many waiters can be cancelled together. All leave their queues, unless the gateways stop responding.
-		return clamp(time.Duration(c.responded.Load())+cleanupTime, end, forever)
+		// Many waits can end together. All leave their queues, unless the gateways stop responding.
+		return clamp(time.Duration(c.responded.Load())+cleanupTime, end, options.endMax)
 	}
 	limit := c.limits[options.kind]
 	proceed := func() (*response, error) {

@@ -81,7 +81,7 @@ func (w *waiter) wait(ctx context.Context, path string, body request, waitEnd, e
 	defer w.remove()
 	l := w.lease
 	body.WaitID, body.Ticket = l.id, w.ticket
-	options := callOptions{kind: kindAcquire, attempt: l.attempt}
+	options := callOptions{kind: kindAcquire, attempt: l.attempt, endMax: waitEnd + l.client.timeout}
 	for queued, retried := false, false; ; queued = true {
 		if body.WaitTTL = l.ttl.Seconds(); now() >= waitEnd {
 			body.WaitTTL = 0 // The request then leaves the queue.

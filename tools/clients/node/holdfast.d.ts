@@ -33,7 +33,10 @@ export interface ClientOptions {
    * Default: $HOLDFAST_CA_FILE.
    */
   caFile?: string;
-  /** How long to retry a request (an acquire: after its `wait`) while the service is unavailable.  Default: 15. */
+  /**
+   * How long to retry a request while the service is unavailable.  Default: 15.  A call with `wait` instead rejects
+   * with UnavailableError within two seconds of that limit.
+   */
   timeout?: number;
 }
 

@@ -11,6 +11,9 @@ const { Waiter } = require("./wait");
 /** @typedef {{lock_id: string} | {lock_ids: string[], count?: number}} Target A list with a count is a pool. */
 
 const LOCK_OPTIONS = ["ttl", "wait", "shared", "limit", "note", "atLeast", "atMost", "signal"];
+// In an outage, a call returns within two seconds of its wait limit.
+const OVERTIME = 1.25; // Time for the last request of a wait.
+const LATE_CLEANUP = 0.25; // Time for the release after that request, which then continues in the background.
 
 /**
  * Removes a failed acquisition from the queue, and releases what it may have been granted.  Ignores failures.
@@ -66,7 +69,8 @@ async function acquire(gateways, target, options) {
   if (count === 1) delete request.count; // An older gateway rejects the field.
   // The first lease of a job covers its period, so a crash cannot free the lock early.
   if (atLeast) Object.assign(request, { ttl: Math.max(atLeast, ttl), job: "scheduled" });
-  const waitEnd = now() + wait, end = waitEnd + gateways.timeout;
+  const waitEnd = now() + wait, endMax = waitEnd + gateways.timeout;
+  const end = wait ? Math.min(waitEnd + OVERTIME, endMax) : endMax;
   /** @type {Waiter | undefined} */
   let waiter;
   try {
@@ -78,7 +82,8 @@ async function acquire(gateways, target, options) {
         reply = await waiter.wait(failed, path, request, waitEnd, end, signal);
         if (lacksWaitLeases(reply)) reply = await gateways.request(failed, path, request, end, signal, { waitEnd });
       } else {
-        reply = await gateways.request(failed, path, request, end, signal, { kind: confirm ? "confirm" : "acquire" });
+        const kind = confirm ? "confirm" : "acquire";
+        reply = await gateways.request(failed, path, request, end, signal, { kind, endMax });
       }
       const expiry = expiryOf(reply, "lock_acquired");
       const holds = holdsOf(reply.body, names, count, owner_id);
@@ -104,13 +109,15 @@ async function acquire(gateways, target, options) {
     }
     throw new UnavailableError(`${failed}: each grant arrived with under half of its lease left: use a longer ttl`);
   } catch (error) {
+    let cleanup;
     if (waiter && waiter.uncertain) {
       const release = () => abandon(gateways, names, owner_id, waiter);
       waiter.abandon(release);
-      await release();
+      cleanup = release();
     } else if (!(error instanceof HoldfastError && error.status)) {
-      await abandon(gateways, names, owner_id); // A request without a response may have been granted.
+      cleanup = abandon(gateways, names, owner_id); // A request without a response may have been granted.
     }
+    if (cleanup) await (wait && now() >= end ? Promise.race([cleanup, sleep(LATE_CLEANUP)]) : cleanup);
     throw error;
   }
 }

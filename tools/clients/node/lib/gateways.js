@@ -18,6 +18,7 @@ const { Semaphore } = require("./semaphore");
  * @property {"acquire" | "confirm" | "release" | "abandon" | "read" | `renew-${"short" | "medium" | "long"}`} [kind]
  *   Each kind has its own concurrency limit, so a burst delays no other kind.
  * @property {number} [attempt] A short initial timeout for each attempt, if a wait lease depends on the request.
+ * @property {number} [endMax] While the gateways respond to other requests, the time limit moves up to this time.
  */
 
 const FREE = "urn:holdfast:problem:free";
@@ -94,10 +95,10 @@ class Gateways {
    * @param {RequestOptions} options
    */
   async request(failed, path, body, end, signal, options = {}) {
-    const { kind } = options;
+    const { kind, endMax = kind === "abandon" ? Infinity : end } = options;
     if (!kind) return this.retry(failed, path, body, end, signal, options);
-    // Many waiters can be cancelled together.  All leave their queues, unless the gateways stop responding.
-    const deadline = () => (kind === "abandon" ? Math.max(end, this.responded + CLEANUP) : end);
+    // Many waits can end together.  All leave their queues, unless the gateways stop responding.
+    const deadline = () => Math.max(end, Math.min(this.responded + CLEANUP, endMax));
     const limit = this.limits.get(kind) || new Semaphore(CALLS);
     this.limits.set(kind, limit);
     const admitted = await limit.acquire(deadline, signal);

@@ -133,7 +133,7 @@ class Waiter {
    * @param {number} waitEnd @param {number} end @param {AbortSignal} [signal]
    */
   async wait(failed, path, request, waitEnd, end, signal) {
-    const { lease, fields } = this, { gateways, attempt } = lease;
+    const { lease, fields } = this, { gateways, attempt } = lease, endMax = waitEnd + gateways.timeout;
     lease.waiters.set(fields.ticket, this);
     try {
       for (let queued = false, retried = false; ; queued = true) {
@@ -142,7 +142,7 @@ class Waiter {
         const kind = this.ready ? "confirm" : "acquire";
         this.ready = false;
         this.woken = new Wakeup();
-        const reply = await gateways.request(failed, path, body, end, signal, { kind, attempt });
+        const reply = await gateways.request(failed, path, body, end, signal, { kind, attempt, endMax });
         retried = retried || reply.retried;
         if (reply.status !== 409 || reply.body.queued !== true) {
           this.uncertain = retried || (queued && reply.status !== 200 && reply.status !== 409);

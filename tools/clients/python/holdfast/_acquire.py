@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from . import _scheduler
-from ._gateways import CLEANUP, Gateways, Request, Response
+from ._gateways import ATTEMPT, CLEANUP, Gateways, Request, Response
 from ._lease import Lease
 from ._owner import new_owner
 from ._registry import Registry
@@ -19,6 +19,9 @@ from ._wait import Waiter
 
 _PERIOD_MAX = 30 * 86400
 _UNCERTAIN_MAX = 1024
+# In an outage, a call returns within two seconds of its wait limit.
+_OVERTIME = 1.25  # Time for the last request of a wait.
+_LATE_CLEANUP = 0.25  # Time for the release after that request, which then continues in the background.
 
 # The adopter IDs of failed adoptions, by process, name and token.  Only the same ID can repeat one that took effect.
 _uncertain: dict[tuple[int, str, int], str] = {}
@@ -140,11 +143,12 @@ class Acquisition:
     def _begin(self, registry: Registry) -> Request:
         self.lease.register(registry)
         self._wait_end = now() + self._wait
-        self._end = self._wait_end + self.lease.gateways.timeout
+        self._end_max = self._wait_end + self.lease.gateways.timeout
+        self._end = min(self._wait_end + _OVERTIME, self._end_max) if self._wait else self._end_max
         return self._request()
 
     def _request(self) -> Request:
-        return Request(self._path, self._body, "acquire", self.lease.before_acquire)
+        return Request(self._path, self._body, "acquire", self.lease.before_acquire, end_max=self._end_max)
 
     def _fail(self) -> bool:
         """Stop the acquisition.  Return whether the cluster may have a waiter or a grant to abandon."""
@@ -161,7 +165,7 @@ class Acquisition:
         lease = self.lease
         if lease.waiter and lease.waiter.uncertain:
             lease.waiter.abandon(lambda: lease.send_releases(now() + CLEANUP, True))
-        await lease.abandon()
+        await lease.abandon(_LATE_CLEANUP if self._wait and now() >= self._end else ATTEMPT)
 
     async def _continue(self, request: Request) -> None:
         task = self.lease.task = spawn(self._repeat(request))

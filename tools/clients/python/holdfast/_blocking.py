@@ -31,7 +31,8 @@ class Client:
     basic_auth: A user name and password, instead of a token.
     ca_file:    A PEM file with the CAs to trust instead of the system's.  It is reloaded if verification fails.
                 The default is $HOLDFAST_CA_FILE.
-    timeout:    How long to retry a request (an acquire after its `wait`) while the service is unavailable.
+    timeout:    How long to retry a request while the service is unavailable.  A call with `wait` instead raises
+                Unavailable within two seconds of that limit.
 
     Without `token` and `basic_auth`, the credentials come from one of $HOLDFAST_BASIC_AUTH (NAME:PASSWORD),
     $HOLDFAST_ACCESS_TOKEN and $HOLDFAST_ACCESS_TOKEN_FILE.  The file is read again if a gateway rejects its token.

@@ -39,6 +39,7 @@ class Request(NamedTuple):
     wait_end: float = 0  # The time until which the gateway may hold an acquire or a poll.
     stream: bool = False  # If the status is 200, the caller reads and closes the connection.
     attempt: float = 0  # A short initial timeout for each attempt, if a wait lease depends on the request.
+    end_max: float = 0  # While the gateways respond to other requests, the time limit moves up to this time.
 
 
 class Response(NamedTuple):
@@ -136,8 +137,8 @@ class Gateways:
         once:   Try only these gateways, and each only once.
         """
         def deadline() -> float:
-            # Many waiters can be cancelled together.  All leave their queues, unless the gateways stop responding.
-            return max(end, self._responded + CLEANUP) if request.kind == "abandon" else end
+            # Many waits can end together.  All leave their queues, unless the gateways stop responding.
+            return max(end, min(self._responded + CLEANUP, math.inf if request.kind == "abandon" else request.end_max))
 
         registry, key = Registry.current(), (self, request.kind)
         if not request.kind:

@@ -418,7 +418,7 @@ class Lease:
             self._timer.cancel()
         return self.task if self.task and self.task.cancel() else None
 
-    async def abandon(self) -> None:
+    async def abandon(self, timeout_max: float = ATTEMPT) -> None:
         """Stop an acquisition or release the lock on the holder's behalf, and ignore failures."""
         end = 0.0
 
@@ -435,7 +435,7 @@ class Lease:
         if self.is_inherited():
             return
         next(self._stops)
-        timeout = self._stop(min(ATTEMPT, self.gateways.timeout), "the client was closed")
+        timeout = min(timeout_max, self._stop(self.gateways.timeout, "the client was closed"))
         task, needed, patience = self._cancel(), self.needs_release, now() + CLEANUP
         try:
             await uninterrupted(finish)
