@@ -1,6 +1,7 @@
 // The parts of the Node.js API that the client and its driver use.  Only Debian's build of nodejs includes
 // @types/node, and the check must also work with other builds.
 declare module "node:crypto" {
+  function createHash(algorithm: "sha256"): { update(text: string): { digest(encoding: "hex"): string } };
   function randomUUID(): string;
 }
 declare module "node:events" {
@@ -75,7 +76,10 @@ declare module "node:http" {
 declare module "node:https" {
   export { request } from "node:http";
 }
-declare const Buffer: { from(text: string): { toString(encoding: "base64"): string } };
+interface Buffer {
+  toString(encoding: "base64" | "hex"): string;
+}
+declare const Buffer: { from(text: string): Buffer; of(...bytes: number[]): Buffer };
 declare const process: {
   argv: string[];
   env: Record<string, string | undefined>;
@@ -92,5 +96,7 @@ interface Number {
   unref(): void;
 }
 declare module "node:path" {
+  function basename(path: string): string;
+  function isAbsolute(path: string): boolean;
   function resolve(path: string): string;
 }

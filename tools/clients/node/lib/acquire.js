@@ -2,7 +2,9 @@
 "use strict";
 
 const { now, sleep } = require("./clock");
-const { HoldfastError, LockBusyError, UnavailableError, checkAtMost, checkDuration, checkOptions } = require("./errors");
+const {
+  HoldfastError, LockBusyError, UnavailableError, checkAtMost, checkDuration, checkOptions,
+} = require("./errors");
 const { CLEANUP, detailOf, lacksWaitLeases, rejects } = require("./gateways");
 const { expiryOf, quote } = require("./lease");
 const { uniqueId } = require("./owner");
