@@ -308,6 +308,8 @@ def holder_labels_use_the_known_fields(b):
         ({"user": "alice", "pid": 4242, "host": ""}, "alice: process 4242"),
         ({"pid": 4242, "owner_id": "web1/flock/7"}, "process 4242 on web1"),
         ({"kind": "api", "subject": "ci", "owner_id": "run-7"}, "ci: run-7"),
+        ({"kind": "api", "subject": "ci", "owner_id": "job.py@web-1-42-0123456789abcdef", "via": "gw1"},
+         "ci: job.py (42) on web-1 via gw1"),
     ]
     labels = b.run("return import('./ui/names.js').then((m) => arguments[0].map(m.whoAndHostOf))",
                    [{"kind": "flock", **party} for party, _ in cases])

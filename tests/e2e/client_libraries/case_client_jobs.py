@@ -11,16 +11,13 @@ lock_any  Acquires one of `names`, or `count` of them, and first prints "granted
 # seconds: 18
 # sanitized: no
 import signal
-import time
-from datetime import datetime
 
 from client_drivers import LIMIT_S, install_drivers
+from client_job_checks import HOUR, check_hour_left, older_gateway, pool, results
 from client_scenarios import run_concurrently, run_scenario, start_gateway, wait_renewal, wait_waiters
 from cluster import check, equal, run_case, wait_for
 from faulty_proxy import FaultyProxy
 from gateway import SHORT_TTL
-
-HOUR = 3600
 
 
 class Service:
@@ -31,21 +28,9 @@ class Service:
         self.gateway = start_gateway(self.cluster, "plain")
 
 
-def check_hour_left(t, name, hours=1):
-    response = t.gateway.get(f"/locks/{name}")
-    equal(response.status, 200, f"status of {name}")
-    left = datetime.fromisoformat(response.json["expires_at"]).timestamp() - time.time()
-    check(0.5 < left / HOUR / hours < 1.1, f"the lease of {name} has {left} s left, expected about {hours} h")
-
-
 def tokens(t):
     """Return the token of each held lock of the pool."""
     return {lock["lock_id"]: lock["version"] for lock in t.gateway.get(f"/locks?prefix={t.name}/").json["locks"]}
-
-
-def pool(t):
-    """The names are not sorted, so that a client cannot match tokens to names by chance."""
-    return [f"{t.name}/{member}" for member in "cab"]
 
 
 def granted(driver):
@@ -62,21 +47,6 @@ def short_job_keeps_its_lock(t):
     job.release()
     t.start(op="run_once", atLeast=HOUR).expect("skipped")
     check_hour_left(t, t.name)
-
-
-def older_gateway(t):
-    """Return a proxy that rejects the fields of version 0.6."""
-    def reject(operation, n, forward):
-        new = [field for field in proxy.bodies(operation)[n - 1]
-               if field in ("job", "handover", "adopter", "keep", "request_id", "outcome", "run_time")]
-        return (400, {"field": new[0], "detail": f"{new[0]} is not a known field"}) if new else forward()
-
-    proxy = FaultyProxy(t.gateway, reject)
-    return proxy
-
-
-def results(t):
-    return [(r["job"], r["failed"], "run_ms" in r) for r in t.gateway.get(f"/history?path={t.name}").json["records"]]
 
 
 def older_gateway_serves_jobs_and_handovers(t):

@@ -87,8 +87,8 @@ def paused_waiter_expires_and_queues_again(t):
 
 def timeout_leaves_a_shared_wait_lease(t):
     t.gateway.acquire(t.name, "rival")
-    driver = t.start(op="contend", waits=[2, 7200])
-    check("rival" in driver.expect("error busy"), "the error does not name the holder")
+    driver, error = t.expire_wait(op="contend", waits=[2, 7200])
+    check("rival" in error, "the error does not name the holder")
     wait_waiters(t.gateway, t.name, 1)
     t.gateway.release(t.name, "rival")
     driver.expect("released")

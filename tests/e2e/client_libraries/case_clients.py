@@ -58,7 +58,7 @@ def contention(t):
     first = t.start(note='a "note" é').held()
     check('a \\"note\\" é' in json.dumps(t.show().json, ensure_ascii=False), f"the note is missing: {t.show()}")
     check(first.owner in t.start().expect("error busy"), "the error does not name the holder")
-    t.start(wait=0.3).expect("error busy")
+    t.expire_wait(wait=0.3)
     cancelled = t.start(url_of(gateway), wait=600)
     wait_waiters(gateway, t.name, 1)
     second = t.start(url_of(gateway), wait=600)

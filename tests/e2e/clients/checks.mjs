@@ -6,7 +6,7 @@ import net from "node:net";
 import os from "node:os";
 import test from "node:test";
 import { inspect } from "node:util";
-import { Client, LockLostError, UnavailableError } from "holdfast";
+import { Client, LockLostError, UnavailableError, key } from "holdfast";
 
 const client = new Client(undefined, { timeout: 60 });
 const LONG = { ttl: 600 };
@@ -112,6 +112,10 @@ test("a signal interrupts a watch that waits for a change", async () => {
   const pending = watch.next();
   stop.abort();
   await assert.rejects(pending, { name: "AbortError" });
+});
+
+test("unpaired surrogates have distinct keys", () => {
+  assert.deepEqual(["\ud800", "\udfff"].map(key), ["%ED%A0%80", "%ED%BF%BF"]);
 });
 
 test("a watch is not current after a suspend, and then recovers", async () => {

@@ -28,7 +28,7 @@ type jobFields struct {
 	Count                                                        *int
 	TTL, Wait, Timeout, AtLeast, AtMost                          float64
 	Waits                                                        []float64
-	Shared, Prefix, Fail, ReleaseOnFailure                       bool
+	Shared, Prefix, Fail, Failed, ReleaseOnFailure               bool
 	Limit                                                        int
 }
 
@@ -58,17 +58,32 @@ func run() error {
 	defer stop()
 	options := holdfast.Options{
 		TTL: seconds(job.TTL), Wait: seconds(job.Wait), Shared: job.Shared, Limit: job.Limit, Note: job.Note,
-		AtMost: seconds(job.AtMost),
+		AtMost: seconds(job.AtMost), AtLeast: seconds(job.AtLeast),
 	}
 	switch job.Op {
-	case "get":
+	case "get", "details":
 		info, err := client.Get(ctx, job.Name)
 		if err != nil {
 			return err
 		} else if info == nil {
 			return printJSON("info", nil)
+		} else if job.Op == "details" {
+			return printJSON("details", object{"waiters": info.Waiters, "expires": info.ExpiresAt.Unix()})
 		}
 		return printJSON("info", object{"name": info.Name, "limit": info.Limit, "holders": holders(info)})
+	case "keys":
+		for i, text := range job.Names {
+			job.Names[i] = holdfast.Key(text)
+		}
+		return printJSON("keys", job.Names)
+	case "lock":
+		lock, err := client.Lock(ctx, job.Name, options)
+		if err != nil || !job.Failed {
+			return hold(lock, err)
+		}
+		serve(lock, fmt.Sprint(lock.Token()))
+		report(lock.ReleaseFailed(), "released")
+		return nil
 	case "watch":
 		return follow(client.Watch(ctx, job.Name, holdfast.WatchOptions{Prefix: job.Prefix}))
 	case "contend":

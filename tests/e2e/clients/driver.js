@@ -35,7 +35,7 @@ async function holdAndRelease(lock, tokens) {
 
 async function main() {
   const { tokenFile, token, username, password, caFile, timeout, ...job } = JSON.parse(process.argv[2]);
-  const { op, name, names, waits, prefix, count, fail, owner, fence, guard, ...options } = job;
+  const { op, name, names, waits, prefix, count, fail, failed, owner, fence, guard, ...options } = job;
   const client = new holdfast.Client(undefined, {
     token: tokenFile ? async () => readFileSync(tokenFile, "utf8") : token,
     basicAuth: username ? { username, password } : undefined,
@@ -47,6 +47,17 @@ async function main() {
   if (op === "get") {
     const info = await client.get(name, { signal });
     return "info " + JSON.stringify(info && { name: info.name, limit: info.limit, holders: info.holders });
+  }
+  if (op === "details") {
+    const info = await client.get(name);
+    return "details " + JSON.stringify(info && { waiters: info.waiters, expires: Number(info.expiresAt) / 1000 });
+  }
+  if (op === "keys") return "keys " + JSON.stringify(names.map(holdfast.key));
+  if (op === "lock") {
+    const lock = await client.lock(name, options);
+    await hold(lock, [lock.token]);
+    await lock.release({ failed });
+    return "released";
   }
   if (op === "watch") {
     process.stdin.on("end", () => interrupt.abort()).resume();
@@ -70,11 +81,13 @@ async function main() {
     await new Promise((resolve) => process.stdin.on("end", resolve).resume());
     return "closed";
   }
+  /** @param {holdfast.Lock} lock */
+  const work = async (lock) => {
+    await hold(lock, [lock.token]);
+    if (fail) throw new holdfast.LockBusyError("the job failed");
+  };
   if (op === "run_once") {
-    const ran = await client.runOnce(name, { ...options, signal }, async (lock) => {
-      await hold(lock, [lock.token]);
-      if (fail) throw new holdfast.LockBusyError("the job failed");
-    });
+    const ran = await client.runOnce(name, { ...options, signal }, work);
     return ran ? "released" : "skipped";
   }
   if (op === "adopt") {
@@ -98,7 +111,7 @@ async function main() {
       await client.get(name);
     }
   } else {
-    await client.withLock(name, { ...options, signal }, (lock) => hold(lock, [lock.token]));
+    await client.withLock(name, { ...options, signal }, work);
   }
   return "released";
 }

@@ -14,8 +14,8 @@ import holdfast
 
 JOB = json.loads(sys.argv[1])
 OPTIONS = {key: JOB[key] for key in ("ttl", "wait", "shared", "limit", "note") if key in JOB}
-OPTIONS.update({name: JOB[key] for key, name in (("atMost", "at_most"), ("releaseOnFailure", "release_on_failure"))
-                if key in JOB})
+OPTIONS.update({name: JOB[key] for key, name in (("atLeast", "at_least"), ("atMost", "at_most"),
+                                                 ("releaseOnFailure", "release_on_failure")) if key in JOB})
 CONFIG: dict[str, Any] = {
     "token": Path(JOB["tokenFile"]).read_text if "tokenFile" in JOB else JOB.get("token"),
     "basic_auth": (JOB["username"], JOB["password"]) if "username" in JOB else None,
@@ -39,7 +39,10 @@ def report_json(kind: str, value: object) -> None:
 
 
 def report_info(info: holdfast.LockInfo | None) -> None:
-    report_json("info", info and {**dataclasses.asdict(info), "limit": info.limit})
+    if JOB["op"] == "details":
+        report_json("details", info and {"waiters": info.waiters, "expires": info.expires_at})
+    else:
+        report_json("info", info and {"name": info.name, "holders": info.holders, "limit": info.limit})
 
 
 def report_state(state: holdfast.State) -> None:
@@ -104,8 +107,15 @@ def main() -> None:
 
     signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job inherits SIG_IGN.
     client, operation = holdfast.Client(**CONFIG), JOB.get("op")
-    if operation == "get":
+    if operation in ("get", "details"):
         report_info(client.get(JOB["name"]))
+    elif operation == "keys":
+        report_json("keys", [holdfast.key(text) for text in JOB["names"]])
+    elif operation == "lock":
+        lock = client.lock(JOB["name"], **OPTIONS)
+        serve(lock)
+        lock.release(failed=JOB.get("failed", False))
+        report("released")
     elif operation == "watch":
         with client.watch(JOB["name"], prefix=JOB.get("prefix", False)) as watch:
             threading.Thread(target=close_at_eof, args=(watch,), daemon=True).start()
@@ -123,7 +133,7 @@ def main() -> None:
             client.get(JOB["name"])
         report("released")
     elif operation == "run_once":
-        report("released" if client.run_once(JOB["name"], serve, at_least=JOB["atLeast"], **OPTIONS) else "skipped")
+        report("released" if client.run_once(JOB["name"], serve, **OPTIONS) else "skipped")
     elif operation == "adopt":
         hold(client.adopt(JOB["name"], JOB.get("owner"), JOB.get("fence"), ttl=JOB["ttl"]))
     elif operation == "lock_any":

@@ -7,7 +7,7 @@ import sys
 from contextlib import AbstractAsyncContextManager
 
 import holdfast
-from driver import CONFIG, JOB, OPTIONS, report, report_error, report_held, report_info, report_state
+from driver import CONFIG, JOB, OPTIONS, report, report_error, report_held, report_info, report_json, report_state
 
 
 async def open_stdin() -> asyncio.StreamReader:
@@ -61,8 +61,15 @@ async def contend(client: holdfast.AsyncClient, wait: float) -> None:
 
 async def run_job() -> None:
     client, operation = holdfast.AsyncClient(**CONFIG), JOB.get("op")
-    if operation == "get":
+    if operation in ("get", "details"):
         report_info(await client.get(JOB["name"]))
+    elif operation == "keys":
+        report_json("keys", [holdfast.key(text) for text in JOB["names"]])
+    elif operation == "lock":
+        lock = await client.lock(JOB["name"], **OPTIONS)
+        await serve(lock)
+        await lock.release(failed=JOB.get("failed", False))
+        report("released")
     elif operation == "watch":
         async with client.watch(JOB["name"], prefix=JOB.get("prefix", False)) as watch:
             closer = asyncio.create_task(close_at_eof(watch))
@@ -85,7 +92,7 @@ async def run_job() -> None:
             await client.get(JOB["name"])
         report("released")
     elif operation == "run_once":
-        ran = await client.run_once(JOB["name"], serve, at_least=JOB["atLeast"], **OPTIONS)
+        ran = await client.run_once(JOB["name"], serve, **OPTIONS)
         report("released" if ran else "skipped")
     elif operation == "adopt":
         await hold(client.adopt(JOB["name"], JOB.get("owner"), JOB.get("fence"), ttl=JOB["ttl"]))

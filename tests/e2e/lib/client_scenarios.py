@@ -35,6 +35,20 @@ class Trial:
         self.drivers.append(Driver(self.argv, url, name or self.name, **job))
         return self.drivers[-1]
 
+    def expire_wait(self, **job) -> tuple[Driver, str]:
+        """Return a driver whose wait has ended with a busy lock, and its error.
+
+        A client reports an outage if the host stalls for a second at the end of the wait, so that result is retried."""
+        for _ in range(5):
+            driver = self.start(**job)
+            line = driver.expect("error")
+            if not line.startswith("error unavailable"):
+                break
+            driver.process.kill()
+            wait_waiters(self.gateway, self.name, 0)
+        equal(line.split()[1], "busy", f"the kind of {line!r}")
+        return driver, line
+
     def own_gateway(self, *options):
         return start_gateway(self.service.cluster, self.name, (*PATIENT, *options))
 
