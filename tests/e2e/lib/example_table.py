@@ -174,7 +174,8 @@ def examples_with_gnu_utilities():
 
 def check_complete(table):
     """Check that the table has each file of docs/examples and each code block of the guide."""
-    equal({path.name for path in EXAMPLES.iterdir()} - {row.name for row in table}, set(), "examples without a row")
+    files = {path.name for path in EXAMPLES.iterdir() if path.is_file()}
+    equal(files - {row.name for row in table}, set(), "examples without a row")
     for block in blocks(GUIDE):
         if block.startswith("def key("):  # case_client_schedulers.py runs it.
             continue

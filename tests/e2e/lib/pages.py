@@ -7,7 +7,7 @@ A block's language determines how it is tested:
                  are its output.  Numbers, times, ids and the width of columns may differ, words may not; a
                  line "..." stands for any lines.
                  The exit status is checked only if a nonzero `status` is given.
-    SNIPPETS     run by example_table.py or case_client_packages.py
+    SNIPPETS     run by example_table.py, case_client_packages.py or case_frameworks_*.py
     NOT_RUN      not run; any other language, or none, fails the test
 
 Comments directly above a block control it, as in <!-- host: a -->; see COMMENTS.  Each block runs in a new shell in
@@ -27,7 +27,7 @@ COMMENTS = {
     "not run": "the reason why no test can run it",
 }
 NOT_RUN = {"text", "json", "yaml", "ini", "c", "xml", "markdown", "mermaid", "promql", "sql"}
-SNIPPETS = {"python", "go", "java", "js"}  # Of docs/guides/locking-from-code.md; example_table.py runs them.
+SNIPPETS = {"python", "go", "java", "js", "php", "csharp"}
 
 # Pages whose commands are not run here: they take long, or other tests run them (containers: tests/deploy/image;
 # fencing: case_fencing.py; testing: case_testing_guide.py).
