@@ -1,0 +1,49 @@
+// Package gocron is a stand-in for gocron 2, which Debian 12 does not have. It runs one job every second.
+package gocron
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+type Lock interface{ Unlock(context.Context) error }
+
+type Locker interface {
+	Lock(context.Context, string) (Lock, error)
+}
+
+type Scheduler struct {
+	locker Locker
+	name   string
+	task   func()
+}
+
+func WithDistributedLocker(locker Locker) Locker     { return locker }
+func WithName(name string) string                    { return name }
+func CronJob(schedule string, _ bool) string         { return schedule }
+func NewTask(task func()) func()                     { return task }
+func NewScheduler(locker Locker) (*Scheduler, error) { return &Scheduler{locker: locker}, nil }
+
+func (s *Scheduler) NewJob(_ string, task func(), name string) (any, error) {
+	s.name, s.task = name, task
+	return nil, nil
+}
+
+func (s *Scheduler) Start() {
+	go func() {
+		for range time.Tick(time.Second) {
+			go s.run(context.Background())
+		}
+	}()
+}
+
+func (s *Scheduler) run(ctx context.Context) {
+	lock, err := s.locker.Lock(ctx, s.name)
+	if err != nil {
+		fmt.Println("task skipped")
+		return
+	}
+	defer lock.Unlock(ctx)
+	s.task()
+}
