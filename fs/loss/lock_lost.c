@@ -81,9 +81,10 @@ static void signal_session(struct fs *fs)
     if (!job_signal_applies(fs, NULL) || fs->lock_files == NULL)
         return;
     struct stop_plan plan = job_signal_plan(fs, NULL, session_loss_cause(fs).reason, true);
+    bool has_ended = client_info(fs->client).session_id == 0;
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         FOREACH_OWNER(l, f) {
-            if (lock_owner_holds(l) && l->lost)
+            if (has_ended && lock_owner_holds(l) && l->lost)
                 stopping_hasten(&fs->stopping, &l->mark, plan);
             if (!lock_owner_holds(l) || l->lost)
                 continue;
