@@ -1,0 +1,245 @@
+package holdfast;
+
+import static holdfast.Clock.FOREVER;
+import static holdfast.Clock.SECOND;
+import static holdfast.Clock.clamp;
+import static holdfast.Clock.now;
+
+import java.time.Duration;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Future;
+import java.util.concurrent.locks.ReentrantLock;
+
+/** The state and the renewals of one or more locks that are held, lost and released together. */
+final class Hold {
+    static final String PATH = "/locks/renew";
+    private static final long RENEWAL_MAX = 10 * SECOND; // Bounds the time to notice a break.
+
+    enum State { HELD, RELEASED, DETACHED, LOST }
+
+    final Transport transport;
+    final String owner;
+    final String adopter; // Set if the cluster may have recorded this process as the only adopter.
+    final Map<String, Long> tokens;
+    final List<String> names;
+    final LockOptions options;
+    final long started = now();
+    final CountDownLatch ended = new CountDownLatch(1);
+    final long earlyTtl; // The TTL of renewals before keepUntil.
+    volatile long keepUntil; // The end of the minimum hold time, or 0.
+    volatile boolean inDoubt; // Another process may have adopted the lock, so a release could take it away.
+    String note; // The last note that setNote has set. Guarded by turn.
+
+    private final Registry registry;
+    // Serializes renewals, so that an automatic one cannot overwrite a newer note.
+    private final ReentrantLock turn = new ReentrantLock();
+    // Guarded by this.
+    private final Map<String, Long> deadlines = new HashMap<>();
+    private final Set<Thread> interruptible = new HashSet<>();
+    private State state = State.HELD;
+    private String lostName;
+    private String reason = "no response"; // Why the lock is lost, or why the latest renewal has failed.
+    private long renewAt;
+    private long latestTtl;
+    private Future<?> timer;
+
+    Hold(Registry registry, String owner, Map<String, Long> tokens, LockOptions options, long earlyTtl,
+         String adopter) {
+        this.registry = registry;
+        this.owner = owner;
+        this.tokens = Collections.unmodifiableMap(tokens);
+        this.options = options;
+        this.earlyTtl = earlyTtl;
+        this.adopter = adopter;
+        transport = registry.transport;
+        names = List.copyOf(tokens.keySet());
+        keepUntil = options.atLeast > 0 ? started + options.atLeast : 0;
+    }
+
+    synchronized Hold start(Response grant) {
+        latestTtl = renewalTtl();
+        for (String name : names) {
+            deadlines.put(name, grant.expiry() - latestTtl / 10);
+        }
+        registry.add(this);
+        scheduleRenewal();
+        return this;
+    }
+
+    Fields identify(String name) {
+        return new Fields().put("lock_id", name).put("owner_id", owner).put("token", tokens.get(name));
+    }
+
+    long renewalTtl() {
+        return now() < keepUntil ? earlyTtl : options.ttl;
+    }
+
+    synchronized long deadline() {
+        return Collections.min(deadlines.values());
+    }
+
+    /** Reads the clock, so the result is correct immediately after a pause. A passed deadline is final. */
+    synchronized State state() {
+        if (state == State.HELD) {
+            long time = now();
+            if (transport.closing) {
+                markLost(names.get(0), "the client was closed: release locks before closing it");
+            } else if (options.atMost > 0 && time - started >= options.atMost) {
+                markLost(names.get(0), "it was held for longer than atMost (" + Duration.ofNanos(options.atMost) + ")");
+            } else if (time >= deadline()) {
+                markLost(Collections.min(deadlines.entrySet(), Map.Entry.comparingByValue()).getKey(),
+                    "the lease was not renewed in time: " + reason);
+            }
+        }
+        return state;
+    }
+
+    synchronized void check() {
+        if (state() == State.LOST) {
+            throw new LockLostException(lostName, reason);
+        } else if (state != State.HELD) {
+            throw new IllegalStateException("lock " + Names.quote(names) + " has been released or detached");
+        }
+    }
+
+    synchronized void markLost(String name, String cause) {
+        if (state == State.HELD) {
+            lostName = name;
+            reason = cause;
+            interruptible.forEach(Thread::interrupt);
+            enter(State.LOST);
+        }
+    }
+
+    /** Stops the renewals, and returns the final state. */
+    synchronized State stop(State wanted) {
+        if (state() == State.HELD) {
+            enter(wanted);
+        }
+        return state;
+    }
+
+    private void enter(State last) {
+        state = last;
+        registry.remove(this);
+        ended.countDown();
+    }
+
+    synchronized void interruptOnLoss(Thread thread) {
+        if (state() == State.LOST) {
+            thread.interrupt();
+        }
+        interruptible.add(thread);
+    }
+
+    /** Starts a renewal that is due, and sets an exact timer for an event that the next tick could miss. */
+    synchronized void tick() {
+        if (state() != State.HELD) {
+            return;
+        }
+        long time = now();
+        if (time >= renewAt) {
+            renewAt = Long.MAX_VALUE;
+            transport.workers.run(Lane.renewal(renewalTtl()), this::keepAlive);
+        }
+        long next = Math.min(Math.min(renewAt, deadline()), started + (options.atMost > 0 ? options.atMost : FOREVER));
+        if (next - time < 2 * Clock.TICK) {
+            if (timer != null) {
+                timer.cancel(false);
+            }
+            timer = transport.workers.after(next - time, this::tick);
+        }
+    }
+
+    private synchronized void scheduleRenewal() {
+        long due = deadline() - (latestTtl - latestTtl / 10 - latestTtl / 3);
+        long time = now();
+        renewAt = time + clamp(due - time, Math.min(latestTtl / 20, SECOND), Math.min(options.ttl / 3, RENEWAL_MAX));
+        tick();
+    }
+
+    private void keepAlive() {
+        turn.lock();
+        try {
+            long ttl = renewalTtl();
+            long end = deadline();
+            transport.workers.each(Lane.renewal(ttl), names, name -> renewWithNote("renew", name, ttl, end));
+            recordRenewal(ttl, "no response");
+        } catch (HoldfastException e) { // The lease outlives an error such as 401, so the renewals continue.
+            recordRenewal(latestTtl, e.getMessage());
+        } finally {
+            turn.unlock();
+            scheduleRenewal();
+        }
+    }
+
+    private synchronized void recordRenewal(long ttl, String failure) {
+        if (state == State.HELD) {
+            latestTtl = ttl;
+            reason = failure;
+        }
+    }
+
+    /** A request for one lock of the set. */
+    interface Renewal {
+        void send(String name, long end);
+    }
+
+    /** Sends a request for each lock between two automatic renewals, and commits if the locks are still held. */
+    void renewNow(Renewal renewal, Runnable commit) {
+        turn.lock();
+        try {
+            check();
+            // A failing request must leave time for an automatic renewal.
+            long end = now() + Math.min((deadline() - now()) / 2, transport.timeout);
+            transport.workers.each(Lane.renewal(renewalTtl()), names, name -> renewal.send(name, end));
+            synchronized (this) {
+                check();
+                commit.run();
+            }
+        } catch (HoldfastException e) {
+            check();
+            throw e;
+        } finally {
+            turn.unlock();
+        }
+    }
+
+    /** Repeats the note, which corrects the effect of a delayed request. */
+    void renewWithNote(String verb, String name, long ttl, long end) {
+        Response response = renew(verb, identify(name).put("note", note), ttl, end);
+        if (response.status == 400 && note != null) { // An older gateway rejects the field.
+            response = renew(verb, identify(name), ttl, end);
+        }
+        requireRenewed(verb, name, response);
+    }
+
+    void requireRenewed(String verb, String name, Response response) {
+        if (!response.renews(tokens.get(name))) {
+            throw response.error(verb + " \"" + name + "\"");
+        }
+    }
+
+    /** Renews one lock, and records its new deadline or its loss. */
+    Response renew(String verb, Fields body, long ttl, long end) {
+        String name = body.text("lock_id");
+        Response response = new Call(transport, verb + " \"" + name + "\"", Lane.renewal(renewalTtl()), end)
+            .require(this::check).sendUninterruptibly(PATH, body.putSeconds("ttl", ttl));
+        synchronized (this) {
+            if (response.status == 409) {
+                markLost(name, response.detail());
+            }
+            // An adopter can shorten a detached lease, so a detach does not move the deadline.
+            if (state() == State.HELD && response.renews(tokens.get(name)) && !body.has("handover")) {
+                deadlines.merge(name, response.expiry() - ttl / 10, Math::max);
+            }
+        }
+        return response;
+    }
+}

@@ -1,0 +1,10 @@
+package holdfast;
+
+/** The lock was broken or was not renewed in time, so another client may hold it. */
+public final class LockLostException extends HoldfastException {
+    private static final long serialVersionUID = 1;
+
+    LockLostException(String name, String reason) {
+        super("lost lock \"" + name + "\": " + reason, 0, null);
+    }
+}

@@ -1,0 +1,147 @@
+package holdfast;
+
+import static holdfast.Clock.MILLISECOND;
+import static holdfast.Clock.SECOND;
+import static holdfast.Clock.clamp;
+import static holdfast.Clock.now;
+
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/** Releases a hold once, honours its minimum hold time, and reports the result of the work. */
+final class Release {
+    static final String PATH = "/locks/release";
+
+    private final Hold hold;
+    private final Transport transport;
+    private final AtomicBoolean called = new AtomicBoolean();
+    private volatile boolean deferred;
+    private volatile boolean failedEarlier;
+
+    Release(Hold hold) {
+        this.hold = hold;
+        transport = hold.transport;
+    }
+
+    /** Leaves the report to {@link #finishJob}, even if the work releases the lock earlier. */
+    void deferResult() {
+        deferred = true;
+    }
+
+    void release(boolean failed) {
+        if (called.getAndSet(true)) {
+            return;
+        }
+        failedEarlier = failed;
+        if (!deferred || now() >= hold.keepUntil) {
+            finish(failed);
+        } else if (hold.stop(Hold.State.RELEASED) != Hold.State.DETACHED) {
+            releaseAfterPeriod();
+            reportLoss();
+        }
+    }
+
+    void finishJob(boolean failed) {
+        if (!called.getAndSet(true)) {
+            finish(failed);
+        } else if (now() < hold.keepUntil) {
+            try {
+                finish(failed || failedEarlier);
+            } catch (HoldfastException ignored) {
+                // The work has already received the result of its own release.
+            }
+        }
+    }
+
+    private void finish(boolean workFailed) {
+        Hold.State state = hold.stop(Hold.State.RELEASED);
+        boolean lost = state == Hold.State.LOST;
+        boolean isJob = hold.keepUntil > 0;
+        boolean failed = workFailed || isJob && lost;
+        String outcome = failed ? "failed" : isJob ? "succeeded" : null;
+        long time = now();
+        long end = time + clamp(lost ? 0 : hold.deadline() - time, Call.CLEANUP_TIME, transport.timeout);
+        try {
+            if (state == Hold.State.DETACHED || hold.inDoubt) {
+                return;
+            }
+            if (time < hold.keepUntil && !(failed && hold.options.releaseOnFailure)) {
+                keep(end, outcome, Math.max(hold.keepUntil - time, 10 * MILLISECOND));
+            } else {
+                send(end, outcome, 0);
+            }
+        } finally {
+            reportLoss(); // A loss takes precedence over a failure of the request.
+        }
+    }
+
+    private void reportLoss() {
+        if (hold.state() == Hold.State.LOST) {
+            hold.check();
+        }
+    }
+
+    private void send(long end, String outcome, long keep) {
+        String id = Names.randomId();
+        long time = now();
+        transport.workers.each(Lane.RELEASE, hold.names, name -> {
+            Fields body = hold.identify(name).putSeconds("keep", keep);
+            if (time >= transport.oldUntil) {
+                body.put("request_id", id).put("outcome", outcome)
+                    .putSeconds("run_time", outcome == null ? 0 : time - hold.started);
+            }
+            String action = "release \"" + name + "\"";
+            Response response = new Call(transport, action, Lane.RELEASE, end).sendUninterruptibly(PATH, body);
+            if (response.flag("released")) {
+                return;
+            }
+            if (!response.isProblem("not-held")) {
+                throw response.error(action);
+            }
+            // With "lost", no earlier attempt has released the lock. It may have expired during the retries.
+            if (!response.retried || response.flag("lost") && now() < hold.deadline()) {
+                throw new LockLostException(name, response.detail());
+            }
+        });
+    }
+
+    /** Shortens the lease to the rest of the minimum hold time. For runOnce, only a loss is an error. */
+    private void keep(long end, String outcome, long rest) {
+        try {
+            send(end, outcome, rest);
+        } catch (LockLostException e) {
+            throw e;
+        } catch (HoldfastException e) {
+            try {
+                if (e.status() == 400) {
+                    confirm(end);
+                } else if (!deferred) {
+                    throw e;
+                }
+            } finally {
+                releaseAfterPeriod();
+            }
+        }
+    }
+
+    /** An older gateway or cluster can only confirm that the job still has the lock. */
+    private void confirm(long end) {
+        String name = hold.names.get(0);
+        try {
+            Response response = new Call(transport, "release \"" + name + "\"", Lane.RELEASE, end)
+                .sendUninterruptibly(Hold.PATH, hold.identify(name).putSeconds("ttl", Math.min(hold.earlyTtl, SECOND)));
+            if (response.status == 409 && now() < hold.deadline()) {
+                throw new LockLostException(name, response.detail());
+            }
+        } catch (UnavailableException ignored) {
+            // The lease was valid when the work finished, and expires automatically.
+        }
+    }
+
+    /** Releases a lease that a renewal may have extended beyond the minimum hold time. */
+    private void releaseAfterPeriod() {
+        long rest = hold.keepUntil - now();
+        if (rest < hold.earlyTtl) {
+            transport.workers.after(rest, Lane.RELEASE, () -> send(now() + Call.CLEANUP_TIME, null, 0));
+        }
+    }
+}
