@@ -169,7 +169,8 @@ def main(t: Test) -> None:
     commands = install_drivers(t)
     service = Service(t)
     failures = run_concurrently(service, commands, SCENARIOS)
-    with_blocks = {language: argv for language, argv in commands.items() if language != "go"}
+    # Go has no blocks, and a try-with-resources statement does not pass its exception to close().
+    with_blocks = {language: argv for language, argv in commands.items() if language not in ("go", "java")}
     failures += run_concurrently(service, with_blocks, [exception_in_a_block_fails_the_job])
     language, argv = next(iter(commands.items()))
     failures += [run_scenario(service, argv, language, scenario)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Conformance suite for the Python, Node.js and Go clients, installed from a checkout.
+"""Conformance suite for the Python, Node.js, Go and Java clients, installed from a checkout.
 
 A driver (tests/e2e/clients) takes a JSON job as its argument and the gateways from HOLDFAST_URL.  It prints
 "held TOKEN OWNER", and "lost" if the client reports a loss.  At the end of its input it releases the lock and prints

@@ -1,6 +1,7 @@
 """Install the Python, Node.js and Go clients as a user would, and run their drivers (tests/e2e/clients).
 
-HOLDFAST_TEST_CLIENTS selects drivers, for example "python,async".  "async" is Python's AsyncClient."""
+HOLDFAST_TEST_CLIENTS selects drivers, for example "python,async".  "async" is Python's AsyncClient.
+The Java driver is compiled once for all tests."""
 import json
 import os
 import queue
@@ -12,6 +13,7 @@ import threading
 import zipfile
 from pathlib import Path
 
+import java_client
 from cluster import Failed, Missing, equal
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -20,7 +22,7 @@ LIMIT_S = 90
 VERSION = re.search(r"version: '(.*?)'", (ROOT / "meson.build").read_text())[1]
 GUIDE = (ROOT / "docs/guides/client-libraries.md").read_text()
 GO_MODULE = "holdfast.invalid/holdfast"
-LANGUAGES = os.environ.get("HOLDFAST_TEST_CLIENTS", "python,async,node,go").split(",")
+LANGUAGES = os.environ.get("HOLDFAST_TEST_CLIENTS", "python,async,node,go,java").split(",")
 
 
 def run(argv, cwd, **env):
@@ -34,7 +36,7 @@ def make_repository(test):
     """Return a git repository with the working tree's clients, including uncommitted changes."""
     repository = Path(test.directory, "holdfast")
     shutil.copytree(ROOT / "tools/clients", repository / "tools/clients",
-                    ignore=shutil.ignore_patterns("__pycache__", "*.egg-info", "build"))
+                    ignore=shutil.ignore_patterns("__pycache__", "*.egg-info", "build", "target"))
     shutil.copy(ROOT / "package.json", repository)
     for command in ("init -b main", "add .", "-c user.name=test -c user.email=test@holdfast.invalid commit -m test"):
         run(["git", *command.split()], repository)
@@ -107,6 +109,8 @@ def install(test, language, source, origin="checkout"):
     """Install a client into a new project, without network access.  Return the command that runs its driver.
 
     `source` is a repository if `origin` is "checkout" or "git", and a directory of packages if it is "package"."""
+    if language == "java":
+        return java_client.driver(test.build)
     for program, package in {"node": "nodejs", "npm": "npm", "go": "golang-go"}.items():
         if not shutil.which(program):
             raise Missing(package, "e2e")
