@@ -93,8 +93,11 @@ final class Gateway {
             if (failed != null && failed == current) {
                 current = null;
                 failed.close();
-                boolean unreachable = cause instanceof ConnectException || cause instanceof HttpConnectTimeoutException;
-                address = unreachable ? address + 1 : failed.responded ? address : 0;
+                if (cause instanceof ConnectException || cause instanceof HttpConnectTimeoutException) {
+                    address++;
+                } else if (!failed.responded && !Trust.isUntrusted(cause)) {
+                    address = 0; // A proxy may accept only requests that name the host.
+                }
             }
         } finally {
             mutex.unlock();

@@ -14,6 +14,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
 
 /** The state and the renewals of one or more locks that are held, lost and released together. */
@@ -193,7 +194,7 @@ final class Hold {
 
     /** Sends a request for each lock between two automatic renewals, and commits if the locks are still held. */
     void renewNow(Renewal renewal, Runnable commit) {
-        turn.lock();
+        awaitTurn();
         try {
             check();
             // A failing request must leave time for an automatic renewal.
@@ -208,6 +209,27 @@ final class Hold {
             throw e;
         } finally {
             turn.unlock();
+        }
+    }
+
+    /** In an outage, an automatic renewal retries for the rest of the lease, which can exceed the client's timeout. */
+    private void awaitTurn() {
+        long end = now() + transport.timeout;
+        boolean interrupted = false;
+        boolean locked = turn.tryLock();
+        while (!locked && now() < end) {
+            try {
+                locked = turn.tryLock(end - now(), TimeUnit.NANOSECONDS);
+            } catch (InterruptedException e) {
+                interrupted = true;
+            }
+        }
+        if (interrupted) {
+            Thread.currentThread().interrupt();
+        }
+        if (!locked) {
+            check();
+            throw new UnavailableException("update " + Names.quote(names), "an earlier renewal has no response");
         }
     }
 

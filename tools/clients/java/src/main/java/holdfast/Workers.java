@@ -84,7 +84,8 @@ final class Workers {
     }
 
     void close() {
-        timer.shutdown(); // The timeouts of responses in flight must still fire.
+        timer.getQueue().forEach(Runnable::run); // A response in flight must not lose its timeout.
+        timer.shutdownNow();
         tasks.values().forEach(ExecutorService::shutdownNow);
         subtasks.values().forEach(ExecutorService::shutdown);
     }
