@@ -1,1 +1,1 @@
-"""The Python, Node.js, Go and C clients."""
+"""The Python, Node.js, Go, Java and C clients."""
