@@ -4,10 +4,12 @@
     tools/bench/libraries.py BUILDDIR [--rows LIST] [--clients LIST] [--networks LIST] [--write]
 
 Rows: `http` and `https` compare one client's cycles with a bare keep-alive loop in the same language.  `etcd3`, `kazoo`
-and `redis` compare the blocking Python client with python-etcd3, Kazoo and redis-py.  `waiters` starts many tasks that
-wait for one semaphore, on loopback.  The client `async` is Python's AsyncClient; `python` has no `waiters` row.
+and `redis` compare the blocking Python client with python-etcd3, Kazoo and redis-py, and `curator` compares the Java
+client with Curator's InterProcessMutex.  `waiters` starts many asyncio, Node.js or Go tasks that wait for one
+semaphore, on loopback.  The client `async` is Python's AsyncClient.  `java64` has 64 threads that share one client and
+lock one name each.
 
-Prints Markdown tables of medians, in which a result that misses its target is marked.  A whole run takes a few
+Prints Markdown tables of medians, in which a result that misses its target is marked.  A whole run takes about 15
 minutes and needs root and `tools/deps peers`.  BUILDDIR must contain the built programs.
 
 Exit: 0 done, even if a target is missed; 1 a measurement failed; 2 usage error.
@@ -17,7 +19,7 @@ Exit: 0 done, even if a target is missed; 1 a measurement failed; 2 usage error.
   ratios, so it can differ from the ratio of the two medians.
 - Cycles. Each cycle creates a lock object for the same free name, acquires it and releases it. A bare loop uses the
   language's standard HTTP client, encodes and decodes JSON, and checks the status. It has no timeouts, retries or
-  renewals.
+  renewals. A JVM warms up with 64 threads, so that its JIT compiler sees enough cycles.
 - Client CPU is the user and system time of all threads of the process, on the first selected network.
 - Waiters. One process with a limit of 1,024 descriptors starts all tasks or goroutines together. Each holds one of ten
   slots for 1 ms. The same client also holds an unrelated lock with a TTL of 3 s; the row fails if that lock is lost or
@@ -40,8 +42,8 @@ from peers_bench import table
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/benchmarks.md"
 BEGIN = "<!-- tools/bench/libraries.py writes from here -->"
-CHOICES = {"rows": ["http", "https", "etcd3", "kazoo", "redis", "waiters"], "clients": list(libraries_table.CLIENTS),
-           "networks": list(libraries_table.NETWORKS)}
+CHOICES = {"rows": ["http", "https", "etcd3", "kazoo", "redis", "curator", "waiters"],
+           "clients": list(libraries_table.CLIENTS), "networks": list(libraries_table.NETWORKS)}
 
 
 def subset(known: Sequence[str], text: str) -> list[str]:
@@ -63,14 +65,17 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--rounds", type=int, default=7, help="set the rounds of cycles (default: %(default)s)")
     parser.add_argument("--seconds", type=float, default=0.2,
                         help="set each client's time in a round of cycles (default: %(default)s)")
+    parser.add_argument("--java-warmup", type=float, default=20, metavar="SECONDS",
+                        help="set each JVM's warm-up time (default: %(default)s)")
     parser.add_argument("--tasks", type=counts, default="200,2000,10000", metavar="LIST",
                         help="set the numbers of waiting tasks (default: %(default)s)")
     parser.add_argument("--task-rounds", type=int, default=3, help="set the rounds of waiters (default: %(default)s)")
     parser.add_argument("--dir", default=".", help="keep the servers' data on this disk (default: %(default)s)")
     parser.add_argument("--write", action="store_true", help="also update docs/benchmarks.md")
     options = parser.parse_args()
-    if not all(value > 0 for value in (options.rounds, options.task_rounds, options.seconds, *options.tasks)):
-        parser.error("--rounds, --task-rounds, --seconds and --tasks must be positive")
+    if not all(value > 0 for value in (options.rounds, options.task_rounds, options.seconds, options.java_warmup,
+                                       *options.tasks)):
+        parser.error("--rounds, --task-rounds, --seconds, --java-warmup and --tasks must be positive")
     if options.write and (min(options.rounds, options.task_rounds) < 3 or
                           any(getattr(options, name) != known for name, known in CHOICES.items())):
         parser.error("--write needs all rows, clients and networks, and at least 3 rounds")

@@ -22,7 +22,7 @@ from typing import Any
 import harness
 import peers_services as services
 import slow_network
-from libraries_bench.table import Load, Sample, Samples, comparisons, waiting_clients
+from libraries_bench.table import JAVA_THREADS, Load, Sample, Samples, comparisons, waiting_clients
 
 import cluster as lib  # type: ignore[import]  # harness sets the import path.
 from gateway import Gateway  # type: ignore[import]
@@ -33,6 +33,9 @@ DESCRIPTORS = 1024
 LIMIT_S = 180
 PEERS = {"etcd3": (services.etcd, services.etcd_version), "kazoo": (services.zookeeper, services.zookeeper_version),
          "redis": (services.redlock, services.redis_version)}
+JARS = {"Load": ["gson"],
+        "CuratorLoad": ["gson", "slf4j-api", "slf4j-nop", "curator-client", "curator-framework", "curator-recipes",
+                        "guava", "zookeeper"]}
 
 
 class Worker:
@@ -100,16 +103,30 @@ class Testbed:
         subprocess.run(["go", "build", "-buildvcs=false", "-o", path], cwd=SOURCES, check=True, timeout=300)
         return path
 
+    def java_command(self, load: Load) -> list[str]:
+        main = "CuratorLoad" if load.mode == "curator" else "Load"
+        jars = [f"/usr/share/java/{name}.jar" for name in JARS[main]]
+        for jar in jars:
+            lib.check(os.path.exists(jar), f"{jar} is not installed; run tools/deps peers")
+        class_path = ":".join([self.programs.name, *jars])
+        if not Path(self.programs.name, f"{main}.class").exists():
+            subprocess.run(["javac", "-cp", class_path, "-d", self.programs.name, "-sourcepath",
+                            ".:../../clients/java/src/main/java", f"{main}.java"], cwd=SOURCES, check=True, timeout=300)
+        return ["java", "-cp", class_path, f"-Dthreads={JAVA_THREADS[load.client]}", main]
+
     def start_worker(self, load: Load) -> Worker:
-        if load.service not in self.addresses:
-            self.addresses[load.service] = self.start_service(load.service)
+        service = "kazoo" if load.service == "curator" else load.service  # Both use the same ZooKeeper ensemble.
+        if service not in self.addresses:
+            self.addresses[service] = self.start_service(service)
         if load.client == "go":
             argv = [self.go_program]
+        elif load.client in JAVA_THREADS:
+            argv = self.java_command(load)
         elif load.client == "node":
             argv = ["node", str(SOURCES / "load.js")]
         else:
             argv = [sys.executable, str(SOURCES / ("load_async.py" if load.client == "async" else "load.py"))]
-        return Worker([*argv, load.mode, self.addresses[load.service]], self.certificate)
+        return Worker([*argv, load.mode, self.addresses[service]], self.certificate)
 
     def close(self) -> None:
         for end in self.endings:
@@ -117,18 +134,20 @@ class Testbed:
         self.programs.cleanup()
 
 
-def warmup(load: Load) -> float:
-    """Return the amount of the unmeasured first round.  ZooKeeper and Node.js need time for their JIT compilers."""
+def warmup(load: Load, java_s: float) -> float:
+    """Return the amount of the unmeasured first round.  JVMs and Node.js need time for their JIT compilers."""
     if load.mode == "waiters":
         return 500
+    if load.client in JAVA_THREADS:
+        return java_s
     return 5 if load.service == "kazoo" else 1.5 if load.client == "node" else 0.2
 
 
-def run_rounds(testbed: Testbed, loads: list[Load], amounts: Sequence[float], rounds: int,
+def run_rounds(testbed: Testbed, loads: list[Load], amounts: Sequence[float], rounds: int, java_warmup_s: float,
                problems: list[str]) -> Samples:
     """Run one load at a time, in alternating order.  A load that fails is added to `problems` and has no samples."""
     samples: Samples = {(load, amount): [] for load in loads for amount in amounts}
-    steps = [(load, warmup(load)) for load in loads]
+    steps = [(load, warmup(load, java_warmup_s)) for load in loads]
     for i in range(rounds):
         steps += reversed(samples) if i % 2 else samples
     workers: dict[Load, Worker] = {}
@@ -162,8 +181,8 @@ def measure(options: argparse.Namespace, network: str) -> tuple[Samples, list[st
             print(f"{network}: cycles", file=sys.stderr, flush=True)
             # This order puts each library next to its bare loop.
             loads = sorted(cycling, key=lambda load: (load.service, load.client.replace("async", "python"), load.mode))
-            samples |= run_rounds(testbed, loads, [options.seconds], options.rounds, problems)
+            samples |= run_rounds(testbed, loads, [options.seconds], options.rounds, options.java_warmup, problems)
         if network == "loopback" and (loads := waiting_clients(options)):
             print(f"{network}: waiters", file=sys.stderr, flush=True)
-            samples |= run_rounds(testbed, loads, options.tasks, options.task_rounds, problems)
+            samples |= run_rounds(testbed, loads, options.tasks, options.task_rounds, options.java_warmup, problems)
     return samples, problems

@@ -6,9 +6,12 @@ from typing import NamedTuple, Optional
 
 from peers_bench.table import number
 
-CLIENTS = {"python": "Python", "async": "Python, asyncio", "node": "Node.js", "go": "Go"}
+CLIENTS = {"python": "Python", "async": "Python, asyncio", "node": "Node.js", "go": "Go", "java": "Java",
+           "java64": "Java, 64 threads"}
+JAVA_THREADS = {"java": 1, "java64": 64}
 NETWORKS = {"loopback": "loopback", "1ms": "1 ms network"}
-BARE_LOOPS = {"python": "`http.client`", "node": "`node:http`", "go": "`net/http`"}
+BARE_LOOPS = {"python": "`http.client`", "node": "`node:http`", "go": "`net/http`",
+              **dict.fromkeys(JAVA_THREADS, "`HttpClient`")}
 GROWTH_MAX = 1.5  # The time per waiting task may grow by this factor and still count as linear.
 
 
@@ -43,18 +46,21 @@ def comparisons(options: argparse.Namespace) -> list[Comparison]:
     for client, title in CLIENTS.items():
         language = "python" if client == "async" else client
         rows += [Comparison(f"{title} / {BARE_LOOPS[language]}, {scheme.upper()}", Load(client, "library", scheme),
-                            Load(language, "bare", scheme), rate_min=0.8) for scheme in ("http", "https")]
+                            Load(language, "bare", scheme), rate_min=0.9 if client in JAVA_THREADS else 0.8)
+                 for scheme in ("http", "https")]
     python = Load("python", "library", "http")
     rows += [Comparison("Python / python-etcd3", python, Load("python", "etcd3", "etcd3"), rate_min=1),
              Comparison("Python / Kazoo", python, Load("python", "kazoo", "kazoo"), rate_min=1),
              Comparison("Python / redis-py (one server)", python, Load("python", "redis", "redis"), cpu_max=1.5)]
+    rows += [Comparison(f"{CLIENTS[client]} / Curator", Load(client, "library", "http"),
+                        Load(client, "curator", "curator"), rate_min=2) for client in JAVA_THREADS]
     return [row for row in rows if row.load.client in options.clients and row.baseline.service in options.rows]
 
 
 def waiting_clients(options: argparse.Namespace) -> list[Load]:
     if "waiters" not in options.rows or "loopback" not in options.networks:
         return []
-    return [Load(client, "waiters", "http") for client in options.clients if client != "python"]
+    return [Load(client, "waiters", "http") for client in options.clients if client in ("async", "node", "go")]
 
 
 def rate(sample: Sample) -> float:
