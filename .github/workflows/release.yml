@@ -67,7 +67,7 @@ jobs:
           if-no-files-found: error
 
   clients:
-    name: Wheel and npm tarball
+    name: Client packages
     needs: tag
     runs-on: ubuntu-24.04
     timeout-minutes: 15
@@ -78,7 +78,8 @@ jobs:
       - name: Install the build tools
         run: |
           apt-get update -q
-          apt-get install -q -y --no-install-recommends ca-certificates git npm python3-pip python3-setuptools python3-wheel
+          apt-get install -q -y --no-install-recommends ca-certificates git npm python3-pip python3-setuptools python3-wheel \
+              default-jdk-headless libgoogle-gson-java
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false

@@ -1,0 +1,77 @@
+#!/usr/bin/python3
+"""A Maven project outside the checkout uses the Java client, installed from a checkout, a git URL or a release."""
+# seconds: 40
+# sanitized: no
+import zipfile
+from pathlib import Path
+
+from client_drivers import VERSION, build_packages, make_repository
+from cluster import equal, run_case
+from gateway import PATIENT, Gateway
+from java_client import GSON, JAVA, PROJECT, maven, run
+
+ARTIFACT = f"holdfast-client-{VERSION}"
+INSTALLED = f"invalid/holdfast/holdfast-client/{VERSION}/{ARTIFACT}"
+POM = """<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>example</groupId><artifactId>shop</artifactId><version>1</version>
+  <properties>
+    <maven.compiler.source>17</maven.compiler.source><maven.compiler.target>17</maven.compiler.target>
+  </properties>
+  <dependencies><dependency>
+    <groupId>invalid.holdfast</groupId><artifactId>holdfast-client</artifactId><version>%s</version>
+  </dependency></dependencies>
+  <build><plugins>
+    <plugin><artifactId>maven-resources-plugin</artifactId><version>${resources.version}</version></plugin>
+    <plugin><artifactId>maven-compiler-plugin</artifactId><version>${compiler.version}</version></plugin>
+  </plugins></build>
+</project>
+""" % VERSION
+# The use of Gson checks that the installed pom supplies the client's dependency.
+PROGRAM = """
+class Shop {
+    public static void main(String[] args) throws InterruptedException {
+        try (var client = holdfast.HoldfastClient.create(); var lock = client.lock("orders")) {
+            boolean held = client.get("orders").orElseThrow().token() == lock.token();
+            System.out.print(new com.google.gson.JsonPrimitive(held));
+        }
+    }
+}
+"""
+
+
+def check_dependent_project(repository, url):
+    project = Path(f"{repository}-shop")
+    (project / "src/main/java").mkdir(parents=True)
+    (project / "src/main/java/Shop.java").write_text(PROGRAM)
+    (project / "pom.xml").write_text(POM)
+    maven(project, repository, "compile")
+    output = run([*JAVA, "-cp", f"target/classes:{repository}/{INSTALLED}.jar:{GSON}", "Shop"], project,
+                 HOLDFAST_URL=url)
+    equal(output, "true", f"the output of {project.name}")
+
+
+def top_level_types(jar):
+    with zipfile.ZipFile(jar) as archive:
+        names = {Path(name).stem for name in archive.namelist() if name.endswith((".class", ".java"))}
+    return set(filter(str.isidentifier, names))
+
+
+def main(t):
+    root, checkout = Path(t.directory), make_repository(t)
+    gateway = Gateway(t.cluster(1).start(), options=PATIENT).wait_ready()
+    run(["git", "clone", f"file://{checkout}", "clone"], root)
+    for origin, source in ("checkout", checkout), ("git", root / "clone"):
+        maven(root, root / origin, "-f", f"{source}/tools/clients/java", "-Dmaven.test.skip", "install")
+    # The pom in -f selects a version of the plugin that is available offline.
+    maven(build_packages(t), root / "release", "-f", f"{ARTIFACT}.pom", "install:install-file",
+          f"-Dfile={ARTIFACT}.jar", f"-DpomFile={ARTIFACT}.pom", f"-Dsources={ARTIFACT}-sources.jar")
+    types = {path.stem for path in PROJECT.glob("src/main/**/[A-Z]*.java")}
+    for origin in "checkout", "git", "release":
+        check_dependent_project(root / origin, f"http://{gateway.host}:{gateway.port}")
+        for suffix in ".jar", "-sources.jar":
+            equal(top_level_types(root / origin / (INSTALLED + suffix)), types, f"the types in {origin}'s {suffix}")
+
+
+if __name__ == "__main__":
+    run_case(main)
