@@ -4,8 +4,11 @@
  * the group before this process does. */
 #include "tools/cli/run/run.h"
 
+#include "raftstore/base/proc.h"
+
 #include <errno.h>
 #include <poll.h>
+#include <stdlib.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
@@ -52,13 +55,48 @@ static bool ends_descendants(const struct child *c, int number)
            !sigismember(&c->ignored, number);
 }
 
+/* Return a number from /proc/PID/status, or 0 if it cannot be read. */
+static uint64_t status_number(pid_t pid, const char *label, int base)
+{
+    char text[4096] = "";
+    (void)proc_read(pid, "status", text, sizeof text);
+    const char *line = strstr(text, label);
+    return line != NULL ? strtoull(line + strlen(label), NULL, base) : 0;
+}
+
+/* A manager such as systemd or PM2 is an ancestor, and gives its job another process group. */
+static bool is_manager(pid_t sender)
+{
+    pid_t pid = getppid();
+    while (pid > 1 && pid != sender)
+        pid = (pid_t)status_number(pid, "\nPPid:", 10);
+    return sender != 0 && pid == sender && getpgid(sender) != getpgrp();
+}
+
+static bool can_survive(pid_t pid, int number)
+{
+    char wchan[64] = ""; /* sigwait(3) unblocks the signals for which it waits. */
+    (void)proc_read(pid, "wchan", wchan, sizeof wchan);
+    uint64_t set = status_number(pid, "\nSigBlk:", 16) | status_number(pid, "\nSigCgt:", 16) |
+                   status_number(pid, "\nSigIgn:", 16);
+    return (set >> (number - 1) & 1) != 0 || strstr(wchan, "sigtimedwait") != NULL;
+}
+
+/* `killall PATH` and `kill $(pgrep -P PID) PID` also reach this process and both helpers, but not the
+ * command.  In case of doubt, a repeated signal is better than a lost one. */
+static bool has_reached_tree(pid_t command, int number, uint32_t sender)
+{
+    return is_manager((pid_t)sender) && (command == 0 || can_survive(command, number));
+}
+
 /* A command that has received a signal with the group, or has sent it, decides what happens:
  * descendants outside the group get it only if it terminates the command. */
 static void deliver(struct child *c, int number, uint32_t sender, unsigned receivers)
 {
     pid_t command = c->state->has_ended || c->ended ? 0 : c->pid;
     pid_t group = command != 0 ? getpgid(command) : 0;
-    bool is_of_tree = receivers == TO_TREE, is_of_group = receivers == TO_GROUP;
+    bool is_of_tree = receivers == TO_TREE && has_reached_tree(command, number, sender);
+    bool is_of_group = receivers == TO_GROUP;
     /* `kill 1` asks a container to stop, which includes the sender. */
     bool is_from_command = command != 0 && sender == (uint32_t)command && getpid() != 1;
     bool has_it =
@@ -112,7 +150,9 @@ static void hold(struct child *c, struct signal_note s, unsigned receivers)
 {
     add_copy(c, s, receivers);
     c->held[s.number].is_held = true;
-    if (receivers == TO_GROUP && getpgid(c->pid) == getpgrp()) /* No copy can change the result. */
+    /* Nothing is forwarded in this case.  A later copy from the guard holds the signal again. */
+    if (receivers == TO_GROUP && c->held[s.number].receivers == TO_GROUP &&
+        getpgid(c->pid) == getpgrp())
         deliver_held(c, s.number);
     else if (!uv_is_active((uv_handle_t *)&c->merge))
         (void)uv_timer_start(&c->merge, on_merge_end, MERGE_MS, 0); /* Cannot fail. */
@@ -153,7 +193,10 @@ static void on_signal(struct child *c, struct signal_note s, unsigned receivers)
 
 void forward_from_guard(struct child *c, struct signal_note note)
 {
-    if (note.sender != 1)
+    const struct held_signal *held = is_merged(note.number) ? &c->held[note.number] : NULL;
+    bool is_last_copy = held != NULL && held->sender == note.sender &&
+                        held->receivers == TO_GROUP && uv_now(c->loop) - held->seen_ms <= COPIES_MS;
+    if (note.sender != 1 || is_last_copy)
         on_signal(c, note, TO_GUARD);
     else if (is_merged(note.number)) /* Process 1 signals all processes of a unit or a host. */
         add_copy(c, note, TO_GUARD);
