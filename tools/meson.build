@@ -131,6 +131,7 @@ holdfast = executable(
     'cli/core/request.c',
     'cli/run/run.c',
     'cli/run/arguments.c',
+    'cli/run/memory_limit.c',
     'cli/run/missing_mount.c',
     'cli/run/nested.c',
     'cli/run/hold.c',

@@ -388,6 +388,7 @@ static int hold_and_run_it(struct run *r)
             "warning: /proc is missing or shows another PID namespace, so the descendants of %s "
             "would continue after a lost lock; mount /proc, as with 'unshare --mount-proc'",
             r->command[0]);
+    memory_limit_warn();
     service_begin_wait(&r->service);
     int code = cli_connect(r->cli, true);
     if (code == EXIT_DONE)

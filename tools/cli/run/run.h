@@ -1,6 +1,7 @@
 /* Internal interfaces of `holdfast run`, which holds locks while a command runs.
  *
  *     arguments.c      decides whether the arguments are lock names or paths
+ *     memory_limit.c   warns about a limit that throttles the guard
  *     missing_mount.c  detects paths on a mount that is not available
  *     mount_path.c     resolves a path to its mount and lock name
  *     pgoptions.c      passes fencing tokens to PostgreSQL
@@ -476,5 +477,10 @@ void run_hold_deinit(struct run *r);
 /* ---- The subcommand -------------------------------------------------------------------------- */
 
 int cli_run_command(struct cli *cli, const struct cli_options *options, int n, char **words);
+
+/* ---- memory_limit.c ---- */
+
+/* Warn if the control group of this process, or an ancestor of that group, sets memory.high. */
+void memory_limit_warn(void);
 
 #endif
