@@ -244,6 +244,29 @@ def signal_to_each_process_arrives_once(row, order):
         cell.kill()
 
 
+def signal_that_misses_the_command_is_forwarded(row):
+    """`killall PATH` and `kill $(pgrep -P PID) PID` select run and its helpers."""
+    cell = Cell(row, "handles", "--ttl 10m")
+    try:
+        cell.settle()
+        pids = [*map(cell.helper, HELPERS), cell.pid]
+        subprocess.run(["sh", "-c", 'kill "$@"', "sh", *map(str, pids)], check=True)
+        wait_for(lambda: signal.SIGTERM in cell.log()[1:])
+    finally:
+        cell.kill()
+
+
+def memory_high_causes_a_warning(row, limit):
+    """The limit is in the root of a substitute hierarchy, two levels above the group of run."""
+    with tempfile.NamedTemporaryFile("w") as groups, tempfile.NamedTemporaryFile("r") as errors:
+        print("0::/batch.slice/job.service", file=groups, flush=True)
+        script = (f"mount -t tmpfs tmpfs /sys/fs/cgroup && echo {limit} >/sys/fs/cgroup/memory.high && "
+                  f'mount --bind {groups.name} /proc/$$/cgroup && exec "$@" 2>{errors.name}')
+        Cell(row, "handles", "--ttl 10m", prefix=f"unshare -m sh -c {shlex.quote(script)} sh").kill()
+        text = errors.read()
+    return None if ("MemoryMax=" in text) == (limit != "max") else f"run printed {text!r}"
+
+
 def helpers_hide_the_command_line(row):
     cell = Cell(row, "handles", "--ttl 10m")
     try:
@@ -365,6 +388,8 @@ def main(t):
     found += failures(backlog_of_group_signals_arrives_once, [("plain",), ("nested",)], 2)
     found += failures(signal_to_each_process_arrives_once, [(row, order) for row in ("plain", "nested")
                                                             for order in TREE_ORDERS], 4)
+    found += failures(signal_that_misses_the_command_is_forwarded, [("plain",), ("nested",)], 2)
+    found += failures(memory_high_causes_a_warning, [("plain", "max"), ("plain", "1073741824")], 2)
     found += failures(helpers_hide_the_command_line, [("plain",)], 1)
     found += run_table(job_is_stopped_although_a_server_hangs, [
         (row, served, event) for row in ("plain", "script") for served in ("program", "standard error")
