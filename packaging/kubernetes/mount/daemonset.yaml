@@ -55,7 +55,7 @@ spec:
           runAsUser: 0
           readOnlyRootFilesystem: true
         resources: # Without a limit of the memory: who meets it loses the locks of its host.
-          requests: {cpu: 50m, memory: 64Mi}
+          requests: {cpu: 250m, memory: 64Mi}
         volumeMounts:
         - {name: host, mountPath: /host, mountPropagation: Bidirectional}
         - {name: sockets, mountPath: /run/holdfast}
