@@ -249,9 +249,12 @@ def signal_that_misses_the_command_is_forwarded(row):
     cell = Cell(row, "handles", "--ttl 10m")
     try:
         cell.settle()
-        pids = [*map(cell.helper, HELPERS), cell.pid]
-        subprocess.run(["sh", "-c", 'kill "$@"', "sh", *map(str, pids)], check=True)
+        pids = [pid for pid, status in cell.processes().items() if status["Name"] in HELPERS]
+        subprocess.run(["sh", "-c", 'kill "$@"', "sh", *map(str, [*pids, cell.pid])], check=True)
         wait_for(lambda: signal.SIGTERM in cell.log()[1:])
+        for pid in *map(cell.helper, HELPERS), cell.pid:  # As the shell that has started the job.
+            send(pid, signal.SIGHUP)
+        wait_for(lambda: signal.SIGHUP in cell.log()[1:])
     finally:
         cell.kill()
 

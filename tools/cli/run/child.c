@@ -19,6 +19,8 @@
 /* su(1) and top(1) handle SIGTSTP, and then stop by SIGSTOP within this time. */
 #define SUSPEND_MS 5000u
 
+#define SENTRY_DELAY_MS 10 /* A shorter job does not pay for that process. */
+
 /* ---- The job's state ------------------------------------------------------------------------- */
 
 int child_exit_code(int status)
@@ -50,6 +52,9 @@ static void end_witness(struct child *c)
     (void)kill(c->witness, SIGKILL);
     (void)waitpid(c->witness, NULL, 0);
     c->witness = 0;
+    pid_t sentry = atomic_exchange(&c->state->sentry, 0); /* This process has adopted it. */
+    if (sentry > 0 && kill(sentry, SIGKILL) == 0)
+        (void)waitpid(sentry, NULL, 0);
 }
 
 /* The remaining descendants are now children of this process. */
@@ -76,6 +81,8 @@ static void reap(struct child *c)
         s->fatal_signals |= child_fatal_signal_bit(status);
         if (pid == c->witness) {
             c->witness = 0;
+        } else if (pid == s->sentry) {
+            s->sentry = 0;
         } else if (pid == c->guard) {
             on_guard_exit(c, status);
         } else if (pid == c->pid && !s->has_ended) { /* The PID may be reused after that. */
@@ -294,13 +301,36 @@ static void witness_send(int fd, struct signal_note note)
         _exit(0);
 }
 
+/* Call in the witness.  Without a sentry, a signal to the whole tree is repeated. */
+static void start_sentry(struct job_state *s, int link_fd)
+{
+    pid_t witness = getpid(), pid = fork();
+    sigset_t all;
+    siginfo_t info;
+    if (pid != 0) {
+        s->sentry = pid > 0 ? pid : 0;
+        return;
+    }
+    (void)close(link_fd);
+    (void)setsid();
+    (void)sigfillset(&all);
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) < 0 || getppid() != witness)
+        _exit(0);
+    for (;;) {
+        if (sigwaitinfo(&all, &info) > 0 && info.si_signo <= SIGTERM)
+            s->sentry_senders[info.si_signo] = (uint32_t)info.si_pid;
+    }
+}
+
 /* Run the witness, in a new child process that blocks all signals.
  * The reply to a request follows the notes of all signals that arrived before the request. */
-static _Noreturn void witness_run(int link_fd)
+static _Noreturn void witness_run(struct job_state *s, int link_fd)
 {
     helper_rename("run-witness");
     int signal_fd = helper_begin(link_fd);
     struct pollfd fds[] = {{.fd = link_fd, .events = POLLIN}, {.fd = signal_fd, .events = POLLIN}};
+    (void)poll(fds, 2, SENTRY_DELAY_MS);
+    start_sentry(s, link_fd);
     for (;;) {
         struct signalfd_siginfo info;
         struct signal_note request;
@@ -320,7 +350,7 @@ static int start_witness(struct child *c)
     int fd = -1;
     pid_t pid = fork_linked(&fd);
     if (pid == 0)
-        witness_run(fd);
+        witness_run(c->state, fd);
     if (pid < 0)
         return pid;
     c->witness = pid;

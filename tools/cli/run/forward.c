@@ -82,10 +82,15 @@ static bool can_survive(pid_t pid, int number)
     return (set >> (number - 1) & 1) != 0 || strstr(wchan, "sigtimedwait") != NULL;
 }
 
-/* `killall PATH` and `kill $(pgrep -P PID) PID` also reach this process and both helpers, but not the
- * command.  In case of doubt, a repeated signal is better than a lost one. */
-static bool has_reached_tree(pid_t command, int number, uint32_t sender)
+/* `kill $(pgrep -P PID) PID` misses the sentry.  `killall PATH` reaches it, but is not a manager.  Neither
+ * reaches the command, and in case of doubt, a repeated signal is better than a lost one. */
+static bool has_reached_tree(struct job_state *s, pid_t command, int number, uint32_t sender)
 {
+    pid_t sentry = s->sentry;
+    bool is_pending =
+        sentry != 0 && (status_number(sentry, "\nShdPnd:", 16) >> (number - 1) & 1) != 0;
+    if (atomic_exchange(&s->sentry_senders[number], 0) != sender && !is_pending)
+        return false;
     return is_manager((pid_t)sender) && (command == 0 || can_survive(command, number));
 }
 
@@ -95,7 +100,7 @@ static void deliver(struct child *c, int number, uint32_t sender, unsigned recei
 {
     pid_t command = c->state->has_ended || c->ended ? 0 : c->pid;
     pid_t group = command != 0 ? getpgid(command) : 0;
-    bool is_of_tree = receivers == TO_TREE && has_reached_tree(command, number, sender);
+    bool is_of_tree = receivers == TO_TREE && has_reached_tree(c->state, command, number, sender);
     bool is_of_group = receivers == TO_GROUP;
     /* `kill 1` asks a container to stop, which includes the sender. */
     bool is_from_command = command != 0 && sender == (uint32_t)command && getpid() != 1;

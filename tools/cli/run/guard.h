@@ -1,6 +1,6 @@
-/* The two processes that `holdfast run` adds to its job.
+/* The processes that `holdfast run` adds to its job.
  *
- *     run ----+-- witness                 in the job's process group
+ *     run ----+-- witness -- sentry       the witness is in the job's process group
  *             `-- guard -- command ...    the guard has a session of its own
  *
  * The guard is the parent of the command and the subreaper of its descendants.  No signal to the job's
@@ -10,6 +10,7 @@
  *
  * A signal does not show whether it was sent to a process or to its group.  The witness reports every
  * signal that it receives, so that `run` forwards only those that the command has not received too.
+ * Its child, the sentry, tells a signal to the whole tree from one to `run` and its children.
  *
  * Neither process may wait for `run`, which can be stopped, so the guard's state is in shared memory. */
 #ifndef HOLDFAST_TOOLS_CLI_RUN_GUARD_H
@@ -29,6 +30,8 @@ struct job_deadlines {
 };
 
 struct job_state {
+    _Atomic pid_t sentry;                         /* 0 before its start and once reaped. */
+    _Atomic uint32_t sentry_senders[SIGTERM + 1]; /* By signal: the sender of its latest copy. */
     /* Constant once the guard exists. */
     bool is_service;   /* The guard ends the descendants when the command exits. */
     uint64_t grace_ms; /* Between its SIGTERM and its SIGKILL. */
