@@ -252,6 +252,8 @@ static struct lock_waiter_view view_waiter(const struct waiter *w)
         .owner = waiter_owner(w),
         .host = session_host(w->session),
         .holder = waiter_holder(w),
+        .n_paths = w->n_paths,
+        .n_needed = waiter_paths_needed(w),
         .opaque = w,
     };
 }

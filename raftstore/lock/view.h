@@ -59,6 +59,8 @@ struct lock_waiter_view {
     struct bytes owner;
     struct bytes host;
     struct lock_holder holder;
+    uint32_t n_paths;
+    uint32_t n_needed;  /* Fewer than n_paths only for a pool. */
     const void *opaque; /* Used by lock_waiter_blocker(). */
 };
 

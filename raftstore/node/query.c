@@ -153,8 +153,10 @@ static Hf__Waiter *waiter_make(struct gather *g, const struct lock_waiter_view *
     w->pid = v->holder.pid;
     w->uid = v->holder.uid;
     w->limit = v->limit;
+    w->n_paths = v->n_paths;
+    w->n_needed = v->n_needed;
     w->blocker = g->own == NULL ? blocker_make(g, v) : NULL;
-    g->bytes += 100 + v->owner.size + v->host.size + w->user.len + w->program.len;
+    g->bytes += 106 + v->owner.size + v->host.size + w->user.len + w->program.len;
     return w;
 }
 

@@ -315,16 +315,22 @@ add_waiter(struct top_model *b, struct top_lock *l, const Hf__Waiter *w, uint64_
     set_holder(p, holder_of_waiter(w));
     struct bytes path = bytes_of(l->path, l->size);
     /* A holder of the same lock is in the rows above. */
-    if (w->blocker == NULL ||
-        (w->blocker->hold != NULL && bytes_equal(pack_bytes(w->blocker->path), path)))
-        return;
+    bool shows_blocker = w->blocker != NULL && (w->blocker->hold == NULL ||
+                                                !bytes_equal(pack_bytes(w->blocker->path), path));
     struct buf text = BUF_INIT;
-    buf_printf(&text, "for ");
-    blocker_describe(&text, w->blocker, path);
+    if (w->n_needed < w->n_paths)
+        buf_printf(&text, "needs %u of %u%s", w->n_needed, w->n_paths,
+                   shows_blocker ? ", waits " : "");
+    if (shows_blocker) {
+        buf_printf(&text, "for ");
+        blocker_describe(&text, w->blocker, path);
+        p->is_noted = false; /* This lock has no event when the blocker changes. */
+    }
+    if (text.size == 0)
+        return;
     p->note_size = text.size;
     buf_add(&text, "", 1);
     p->note = (char *)text.data;
-    p->is_noted = false; /* This lock has no event when the blocker changes. */
 }
 
 void top_model_set_node(struct top_model *b, const Hf__Node *node, uint64_t now_ms)
@@ -419,6 +425,28 @@ static void count(struct top_model *b, struct top_lock *l, uint64_t now_ms)
     b->n_taken += l->n_taken;
 }
 
+static int compare_keys(const void *a, const void *b)
+{
+    return memcmp(a, b, sizeof(uint64_t[2]));
+}
+
+/* A request for several locks is in the queue of each.  Return: the number of such repetitions. */
+static size_t count_repeated_waiters(const struct top_model *b)
+{
+    uint64_t *keys = xcalloc(b->n_waiting + 1, sizeof(uint64_t[2]));
+    size_t n = 0, n_repeated = 0;
+    for (size_t i = 0; i < b->n_by_name; i++) {
+        const struct top_party *p;
+        TAILQ_FOREACH(p, &b->by_name[i]->waiters, link)
+            memcpy(&keys[2 * n++], p->key, sizeof p->key);
+    }
+    qsort(keys, n, sizeof(uint64_t[2]), compare_keys);
+    for (size_t i = 1; i < n; i++)
+        n_repeated += compare_keys(&keys[2 * (i - 1)], &keys[2 * i]) == 0;
+    free(keys);
+    return n_repeated;
+}
+
 void top_model_refresh(struct top_model *b, uint64_t now_ms)
 {
     size_t n = 0;
@@ -434,4 +462,5 @@ void top_model_refresh(struct top_model *b, uint64_t now_ms)
         b->by_name[n++] = l;
     }
     b->n_by_name = n;
+    b->n_waiting -= count_repeated_waiters(b);
 }

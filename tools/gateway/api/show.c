@@ -131,6 +131,11 @@ static void add_waiter(struct buf *o, const struct http_request *request, const 
         json_add_u64(o, "limit", w->limit);
     if (w->pid != 0)
         json_add_u64(o, "pid", w->pid);
+    if (w->n_paths > 1) {
+        json_add_u64(o, "n_locks", w->n_paths);
+        json_add_u64(o, "n_needed", w->n_needed);
+        json_add_u64(o, "request", w->seq);
+    }
     show_blocker(o, request, w->blocker);
     json_close(o, '}');
 }
