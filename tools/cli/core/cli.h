@@ -58,6 +58,7 @@ struct cli {
     struct client *client; /* NULL until cli_connect(). */
     char *cluster;         /* Owned: comma-separated node addresses. */
     bool cluster_given;    /* `cluster` comes from --cluster, not from $HOLDFAST_CLUSTER. */
+    bool cluster_of_path;  /* `cluster` comes from the mount of a path argument. */
     /* Owned: path of the mount's proxy socket (fs/proxy/proxy.h); NULL = connect to the nodes
      * directly. */
     char *socket;

@@ -90,10 +90,10 @@ static int find_cluster(struct cli *cli)
     }
     if (errno == ENODATA || errno == ENOTSUP || errno == ENOENT)
         return cli_fail(EXIT_UNAVAILABLE,
-                        "%s is not a Holdfast mount; specify the cluster with --cluster "
-                        "HOST:PORT,... or a mount with --mount DIR",
+                        "%s is not a Holdfast mount; mount it, or specify the cluster with "
+                        "--cluster HOST:PORT,... (and --tls DIR) or a mount with --mount DIR",
                         mount);
-    return cli_fail(EXIT_UNAVAILABLE, "the mount %s does not respond: %s", mount, strerror(errno));
+    return cli_fail_mount(mount);
 }
 
 /* ---- Event loop ------------------------------------------------------------------------------ */
@@ -158,13 +158,18 @@ static int use_root_tls(struct cli *cli)
 {
     if (cli->tls_dir != NULL || cli->socket != NULL || access(HOST_ROOT_TLS "/tls.key", R_OK) < 0)
         return EXIT_DONE;
+    if (cli->cluster_of_path) { /* The path may be on a mount of another cluster. */
+        AUTO_FREE char *own = cli_cluster_of(CLI_DEFAULT_MOUNT);
+        if (own == NULL || strcmp(own, cli->cluster) != 0)
+            return EXIT_DONE;
+    }
     cli->tls_dir = HOST_ROOT_TLS;
     return cli_load_tls(cli);
 }
 
 int cli_connect(struct cli *cli, bool with_session)
 {
-    bool is_own = cli->cluster == NULL; /* No cluster was specified. */
+    bool is_own = cli->cluster == NULL || cli->cluster_of_path; /* No cluster was specified. */
     int code = cli_load_tls(cli);
     if (code == EXIT_DONE)
         code = find_cluster(cli);

@@ -4,6 +4,7 @@
 #include "raftstore/base/lock_name.h"
 
 #include <errno.h>
+#include <stdio.h>
 
 static int fail_timeout(struct cli *cli, const char *what)
 {
@@ -59,10 +60,55 @@ int cli_fail_status(struct cli *cli, int status, const char *what, const char *t
     }
 }
 
+/* Open the status file of the mount that contains `path`, or return NULL.  Only the root of the file
+ * system qualifies, because a lookup in any other directory blocks during an outage. */
+static FILE *open_mount_status(const char *path)
+{
+    FILE *mounts = fopen("/proc/self/mountinfo", "re"), *status = NULL;
+    char line[4096], root[4096], point[4096];
+    if (mounts == NULL)
+        return NULL;
+    while (status == NULL && fgets(line, sizeof line, mounts) != NULL) {
+        if (strstr(line, " - fuse.holdfast ") == NULL ||
+            sscanf(line, "%*s %*s %*s %4095s %4095s", root, point) != 2 || strcmp(root, "/") != 0 ||
+            (strcmp(path, point) != 0 && !lock_is_below(bytes_str(path), bytes_str(point))))
+            continue;
+        AUTO_FREE char *file = xasprintf("%s/" LOCK_COMPONENT_RESERVED "/status", point);
+        status = fopen(file, "re");
+    }
+    (void)fclose(mounts);
+    return status;
+}
+
+/* A mount returns ETIMEDOUT if the cluster does not respond.  Its status file has the reason. */
+static const char *cause_of_timeout(const char *path)
+{
+    char text[4096] = "\n";
+    FILE *status = open_mount_status(path);
+    if (status != NULL) {
+        (void)!fread(text + 1, 1, sizeof text - 2, status);
+        (void)fclose(status);
+    }
+    if (strstr(text, "\nnode_answers=yes\nleader=0\n") != NULL)
+        return "the cluster has no leader (a quorum of the nodes is needed)";
+    return "no response from the cluster (its nodes are unreachable or have no quorum)";
+}
+
 int cli_fail_mount(const char *path)
 {
-    return cli_fail(EXIT_UNAVAILABLE, "the mount at %s does not respond: %s", path,
-                    strerror(errno));
+    if (errno == ETIMEDOUT)
+        return cli_fail(
+            EXIT_UNAVAILABLE,
+            "cannot access %s: Connection timed out: %s; 'holdfast doctor' shows the remedy", path,
+            cause_of_timeout(path));
+    if (errno == EACCES || errno == EPERM)
+        return cli_fail(
+            EXIT_UNAVAILABLE,
+            "cannot access the mount at %s: %s; run the command as a user who can read it", path,
+            strerror(errno));
+    return cli_fail(EXIT_UNAVAILABLE,
+                    "the mount at %s does not respond: %s; 'holdfast doctor' shows the remedy",
+                    path, strerror(errno));
 }
 
 int cli_fail_code(const struct cli_result *r, const char *what, const char *path)

@@ -85,7 +85,7 @@ static int through_mount(struct cli *cli, const char *argument, char **ret_path)
     if (n >= sizeof directory)
         return cli_fail(EXIT_USAGE, "the path is too long");
     memcpy(directory, argument, n + 1);
-    bool timed_out = false;
+    int mount_error = 0;
     for (char *slash = directory + n; slash != NULL; slash = strrchr(directory, '/')) {
         *slash = '\0';
         char *cluster = cli_cluster_of(slash == directory ? "/" : directory);
@@ -95,6 +95,7 @@ static int through_mount(struct cli *cli, const char *argument, char **ret_path)
             const char *there = slash == directory ? "/" : directory;
             if (cli->cluster == NULL) {
                 cli->cluster = cluster;
+                cli->cluster_of_path = true;
                 cli_use_mount(cli, there);
             } else {
                 free(cluster);
@@ -104,16 +105,19 @@ static int through_mount(struct cli *cli, const char *argument, char **ret_path)
             return *ret_path != NULL ? EXIT_DONE : cli_fail_mount(there);
         }
         /* The mount's root responds during an outage too, so a shorter prefix may still work. */
-        timed_out |= errno == ETIMEDOUT;
-        if (timed_out && cli_wait_is_over() && !cli->timeout_given)
+        if (errno == ETIMEDOUT || errno == ENOTCONN)
+            mount_error = errno;
+        if (mount_error == ETIMEDOUT && cli_wait_is_over() && !cli->timeout_given)
             break;
     }
-    if (timed_out) {
-        errno = ETIMEDOUT;
-        return cli_fail_mount(argument);
+    if (mount_error != 0) {
+        errno = mount_error;
+        int code = cli_fail_mount(argument);
+        return mount_error == ETIMEDOUT ? code : EXIT_USAGE;
     }
     return cli_fail(EXIT_USAGE,
-                    "%s is not on a Holdfast mount; a lock name must not start with a slash",
+                    "%s is not on a Holdfast mount; mount the file system, or use a lock name, "
+                    "which must not start with a slash",
                     argument);
 }
 

@@ -403,6 +403,10 @@ void doctor_cluster(struct doctor *d, const struct doctor_node *node)
         if (s->majority)
             doctor_names(d);
         query_nodes_free(s);
+    } else if (d->cli->cluster == NULL && code == EXIT_UNAVAILABLE) {
+        doctor_report(d, "cluster", xasprintf("The cluster was not checked: %s", message),
+                      xstrdup("mount the file system there, or run 'holdfast doctor' as root "
+                              "without --mount, which checks the configured mounts"));
     } else {
         report_unreachable(d, message, node);
     }

@@ -119,6 +119,24 @@ static void check_connection(uv_timer_t *timer)
     s->outage_reported = true;
 }
 
+static void on_access(void *arg, const struct client_reply *reply)
+{
+    (void)arg;
+    if (reply->status == -EACCES)
+        print_notice("not authorized to read this path, so its events are omitted: ", reply->text);
+}
+
+/* A mount's socket drops the events that the user may not read, which looks like an idle lock. */
+static void warn_if_unreadable(const struct event_stream *s)
+{
+    Hf__Query query = HF__QUERY__INIT;
+    query.what = HF__QUERY__WHAT__SHOW;
+    query.path = pack_binary(bytes_str(s->subscription.prefix));
+    query.brief = true;
+    if (s->cli->socket != NULL && query.path.len > 0)
+        (void)client_query(s->cli->client, &query, s->cli->timeout_ms, false, on_access, NULL);
+}
+
 /* Stream events until interrupted or stdout closes.  Return: the exit code. */
 static int stream_events(struct event_stream *s)
 {
@@ -126,6 +144,7 @@ static int stream_events(struct event_stream *s)
     (void)uv_timer_init(&cli->loop, &s->timer); /* These libuv calls cannot fail. */
     s->timer.data = s;
     (void)uv_timer_start(&s->timer, check_connection, POLL_MS, POLL_MS);
+    warn_if_unreadable(s);
     bool ended = cli_run(cli, &s->out.ended);
     async_stdout_close(&s->out);
     uv_close((uv_handle_t *)&s->timer, NULL);

@@ -52,9 +52,12 @@ static void print_one_hold(const Hf__Hold *h)
         (void)printf("  %-10s %llu to %llu\n", "bytes", (unsigned long long)h->start,
                      (unsigned long long)(UINT64_MAX - h->end_inverted));
     (void)printf("  %-10s %s\n", "since", text_of_wall(h->since_wall_ms, a));
-    if (h->session_bound)
-        (void)printf("  %-10s with session %llu%s\n", "ends", (unsigned long long)h->session_id,
-                     h->lapsed ? " (expired)" : "");
+    if (h->session_bound && h->lapsed)
+        (void)printf("  %-10s with session %llu (expired)\n", "ends",
+                     (unsigned long long)h->session_id);
+    else if (h->session_bound)
+        (void)printf("  %-10s with session %llu, in %s unless it is renewed\n", "ends",
+                     (unsigned long long)h->session_id, text_of_duration(h->remaining_ms, b));
     else
         (void)printf("  %-10s %s, in %s (ttl %s)\n", "expires", text_of_wall(h->expires_wall_ms, a),
                      text_of_duration(h->remaining_ms, b),
@@ -100,6 +103,12 @@ static void print_waiters(const Hf__Node *node)
     if (node->n_waiters == 0)
         return;
     print_blockers(node);
+    for (size_t i = 0; i < node->n_waiters; i++) {
+        const Hf__Waiter *w = node->waiters[i];
+        if (w->n_needed < w->n_paths)
+            (void)printf("waiter %zu needs %u of %u locks in a pool\n", i + 1, w->n_needed,
+                         w->n_paths);
+    }
     (void)printf("%llu waiting:\n", (unsigned long long)node->waiters_total);
     table_init(&t, 6, heading);
     for (size_t i = 0; i < node->n_waiters; i++) {
@@ -195,13 +204,15 @@ static void on_tree_lock(void *arg, const struct client_reply *reply)
 }
 
 /* `run --tree` takes the name of a directory, so `show` of that name includes the tree lock. */
-static void show_tree_lock(struct cli *cli, Hf__Query query, const char *directory)
+static int show_tree_lock(struct cli *cli, Hf__Query query, const char *directory)
 {
     char *path =
         xasprintf("%s%s" LOCK_COMPONENT_RESERVED, directory, directory[0] != '\0' ? "/" : "");
     query.path = pack_binary(bytes_str(path));
-    (void)cli_query(cli, &query, on_tree_lock, NULL); /* The user need not have access to it. */
+    int status = cli_query(cli, &query, on_tree_lock, NULL);
     free(path);
+    /* The user need not have access to the tree lock, but after a timeout it is unknown. */
+    return status == -ETIMEDOUT ? cli_fail_status(cli, status, "show", NULL) : EXIT_DONE;
 }
 
 int cli_show(struct cli *cli, const struct cli_options *options, int n, char **words)
@@ -221,7 +232,7 @@ int cli_show(struct cli *cli, const struct cli_options *options, int n, char **w
     int status = cli_query(cli, &query, on_show, &l);
     int code = status == 0 ? l.code : cli_fail_status(cli, status, "show", NULL);
     if (l.is_directory)
-        show_tree_lock(cli, query, path);
+        RETURN_IF_FAILED(show_tree_lock(cli, query, path));
     return code;
 }
 

@@ -216,18 +216,32 @@ static bool is_sticky_for_us(const char *directory)
            st.st_uid != geteuid();
 }
 
+/* mkdir -p accepts an implicit directory, which disappears with its last lock.  The chmod in the
+ * remedy makes such a directory permanent. */
+static int fail_missing_directory(const char *argument, const char *directory, bool tree)
+{
+    struct buf word = BUF_INIT;
+    for (const char *at = directory; at[1] != '\0'; at++) /* Omits the final slash. */
+        buf_add(&word, *at == '\'' ? "'\\''" : at, *at == '\'' ? 4 : 1);
+    buf_add(&word, "", 1);
+    AUTO_FREE char *quoted = (char *)word.data;
+    return cli_fail(
+        EXIT_REFUSED,
+        "%s: %s directory does not exist; create it with: mkdir -p '%s' && chmod u+rwx '%s'",
+        argument, tree ? "the" : "its", quoted, quoted);
+}
+
 /* Apply the permission checks that the mount would apply to creating or opening the lock file. */
 static int check_access(const char *argument, const struct place *p)
 {
     char *file = place_join(p->root, p->path + p->above);
     if (file == NULL)
         return EXIT_DONE; /* Name validation rejects "..". */
-    char *directory = xstrdup(file);
+    AUTO_FREE char *directory = xstrdup(file);
     strrchr(directory, '/')[1] = '\0'; /* Keep the slash to get ENOTDIR for a non-directory. */
     int error = access_error(directory, W_OK | X_OK);
     bool tree = lock_name_is_tree(bytes_str(p->path));
     bool is_others = tree && error == 0 && is_sticky_for_us(directory);
-    free(directory);
     bool is_private = false;
     if (!tree && (error == EACCES || (error == 0 && geteuid() != 0))) {
         int file_error = open_error(file);
@@ -255,11 +269,13 @@ static int check_access(const char *argument, const struct place *p)
                         argument);
     if (error == ENOENT && p->creates_parents)
         return EXIT_DONE; /* The mount's socket authorizes the request, as for any name. */
-    if (error == ENOENT || error == ENOTDIR)
+    if (error == ENOENT)
+        return fail_missing_directory(argument, directory, tree);
+    if (error == ENOTDIR)
         return cli_fail(EXIT_REFUSED,
-                        tree ? "%s: the directory does not exist"
-                             : "%s: its directory does not exist",
-                        argument);
+                        "%s: %s directory does not exist, because a component of the path is a "
+                        "lock or a file; choose another path",
+                        argument, tree ? "the" : "its");
     if (error == 0)
         return EXIT_DONE;
     errno = error;

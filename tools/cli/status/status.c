@@ -357,6 +357,8 @@ print_status_text(const struct cli *cli, const struct nodes_report *s, const jso
     if (strcmp(top->status->state, "leader") == 0 && s->majority)
         print_standbys(top);
     health_print_level(s);
+    if (top->status->counts != NULL && (top->status->leader_id == 0 || !s->majority))
+        print_wrapped("the last state known to %s, which may be stale:", top->address);
     if (top->status->counts != NULL)
         print_counts(top->status->counts);
     print_mount(cli);
