@@ -1,6 +1,6 @@
 // The web UI's table of locks.  It is virtualized: only the visible rows exist in the DOM, and scrolling reuses them.
 import { find, make, say } from "./dom.js";
-import { addressOf, plainText, writeName, writeText } from "./names.js";
+import { addressOf, needsOf, plainText, writeName, writeText } from "./names.js";
 import { fullTime, shownNow, span } from "./times.js";
 
 // Maximum height of the scroll area in pixels.  Browser layout is unreliable beyond about ten million.
@@ -143,18 +143,20 @@ export class List {
     writeText(slot.holder, lock.who);
     writeText(slot.host, lock.host);
     slot.host.classList.toggle("via", lock.via === true);
-    writeText(slot.note, lock.note);
+    const needs = lock.parties.map(needsOf).find(Boolean);
+    const note = [needs && `a waiter ${needs}`, lock.note].filter(Boolean).join("; ");
+    writeText(slot.note, note);
     for (const [cell, text] of [
       [slot.holder, lock.who],
       [slot.host, lock.host],
-      [slot.note, lock.note],
+      [slot.note, note],
     ])
       if (cell.titled !== text) Object.assign(cell, { titled: text, title: plainText(text) }); // In case it is cut off.
     say(slot.badge, badgeOf(lock));
     slot.badge.hidden = slot.badge.textContent === "";
     say(slot.since, lock.since ? span(moment - lock.since) : "");
     slot.since.title = lock.since ? `since ${fullTime(lock.since)}` : "";
-    say(slot.ends, lock.expires ? span(lock.expires - moment) : lock.n > 0 ? "no expiry" : "");
+    say(slot.ends, lock.expires ? span(lock.expires - moment) : lock.n > 0 ? "with its session" : "");
     slot.ends.classList.toggle("soft", !lock.expires);
     say(slot.waiting, lock.waiters > 0 ? String(lock.waiters) : "");
     slot.waiting.classList.toggle("some", lock.waiters > 0);

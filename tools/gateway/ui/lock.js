@@ -3,9 +3,9 @@ import { Problem, breakHold, show } from "./api.js";
 import { itemOf } from "./changes.js";
 import { copy, copyButton, find, make, say, toast } from "./dom.js";
 import {
-  addressOf, blockerOf, hostOf, isPlain, plainText, quoted, whereOf, whoAndHostOf, whoOf, writeText,
+  addressOf, blockerOf, hostOf, isPlain, needsOf, plainText, quoted, whereOf, whoAndHostOf, whoOf, writeText,
 } from "./names.js";
-import { fullTime, instant, shownNow, span } from "./times.js";
+import { clockTime, fullTime, instant, shownNow, span } from "./times.js";
 
 const FREE_TEXT = "The next client to request this lock acquires it. This view updates automatically.";
 const FILE_TEXT =
@@ -92,7 +92,7 @@ export class LockView {
     );
     find("lock-holds").replaceChildren(make("p", { class: "soft", text: "Loading…" }));
     find("lock-queue").replaceChildren();
-    find("no-break").hidden = true;
+    find("lock-waiting").hidden = find("no-break").hidden = true;
     this.draw();
     this.#ask();
   }
@@ -123,12 +123,21 @@ export class LockView {
     if (this.name !== name) return;
     if (told instanceof Problem && !["free", "forbidden"].includes(told.type)) {
       this.#onProblem(told);
+      if (this.#told === null)
+        find("lock-holds").replaceChildren(other("p", `The state of this lock is unknown: ${told.message}`));
       if (told.type !== "unauthorized") this.#timer = setTimeout(() => this.#ask(), told.retryMs ?? 2000);
       return;
     }
     this.#told = told;
     const isBlocked = told.blocker || told.queue?.some((waiter) => waiter.blocker?.lock_id !== name);
     if (isBlocked || (told.type === "free" && told.file)) this.#timer = setTimeout(() => this.#ask(), BLOCKED_MS);
+    this.draw();
+  }
+
+  // Redraw the view, and label it as stale unless `asOf` is null.
+  drawWithAge(asOf) {
+    find("lock-stale").hidden = asOf === null || this.#told === null;
+    if (asOf !== null) say(find("lock-stale"), `Showing the state at ${clockTime(asOf)}. It may have changed since.`);
     this.draw();
   }
 
@@ -149,7 +158,7 @@ export class LockView {
     const moment = shownNow();
     for (const [i, hold] of (this.#told.holds ?? []).entries()) {
       const ends = instant(hold.expires_at);
-      say(find(`ends-${i}`), ends ? `in ${span(ends - moment)}` : "when the holder releases the lock or exits");
+      say(find(`ends-${i}`), ends ? `in ${span(ends - moment)}` : "with its session");
     }
     for (const element of document.querySelectorAll("#lock [data-since]"))
       say(element, span(moment - Number(element.dataset.since)));
@@ -207,7 +216,7 @@ export class LockView {
             {},
             other("b", whoOf(waiter)),
             " ",
-            other("span", whereOf(waiter), { class: "soft" }),
+            other("span", [whereOf(waiter), needsOf(waiter)].filter(Boolean).join(", "), { class: "soft" }),
           ),
           make("span", { class: "for" }, "waiting for ", make("span", { "data-since": instant(waiter.since) })),
           other("span", blockerOf(waiter.blocker, this.name), { class: "blocker" }),

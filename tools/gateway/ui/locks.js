@@ -81,7 +81,7 @@ export class Locks {
     if (this.#ended && known?.n > 0 && known.generation === this.#generation) return; // An event is newer.
     const lock = this.#need(name);
     this.#clearHold(lock);
-    Object.assign(lock, { waiters, who: blockerOf(blocker, name), parties: queue });
+    Object.assign(lock, { waiters, who: blockerOf(blocker, name), parties: queue, partial: queue.length === 0 });
   }
 
   // Return the event with the user, program, host and note of its holder or waiter, if they are known.
@@ -90,6 +90,19 @@ export class Locks {
     if (!party) return event;
     const { user, program, host, via, kind, note } = party;
     return { user, program, host, via, kind, note, ...event };
+  }
+
+  // Return the number of waiters for the shown locks.  A request that is in several queues counts once.
+  countWaiters() {
+    const requests = new Set();
+    let n = 0;
+    for (const lock of this.shown) {
+      if (lock.waiters === 0) continue;
+      const repeated = lock.parties.filter((party) => party.n_locks > 1).slice(0, lock.waiters);
+      for (const party of repeated) requests.add(JSON.stringify([party.subject, party.owner_id, party.request]));
+      n += lock.waiters - repeated.length;
+    }
+    return n + requests.size;
   }
 
   // Remove a lock that the gateway reports as free.

@@ -28,6 +28,7 @@ const state = {
   n: 0,
   seenAt: null, // Time of the last message from the gateway.
   asOf: null, // Time since which the displayed data is stale; null if live.
+  listed: false, // A listing has completed, so the number of locks is known.
   refusal: "",
   unreadable: false,
   any: false,
@@ -108,6 +109,7 @@ function visit(event) {
   if (scope === null || !wanted.startsWith(scope)) {
     scope = wanted;
     locks.clear();
+    state.listed = false;
     following.abort();
     wake();
   }
@@ -123,8 +125,9 @@ function draw() {
   clearTimeout(drawTimer);
   drawTimer = 0;
   state.n = locks.all.size;
-  const isPast = ["cut", "lost"].includes(state.link) || state.cluster?.majority === false;
-  state.asOf = isPast ? (state.asOf ?? state.seenAt) : null;
+  const isPast = ["cut", "lost", "refused"].includes(state.link) || state.cluster?.majority === false;
+  // After an outage, the data remains stale until the new listing is complete.
+  state.asOf = state.listed && (isPast || (state.reading && state.asOf !== null)) ? (state.asOf ?? state.seenAt) : null;
   standStill(state.asOf);
   state.unreadable = isSettled() && state.n === 0 && !state.any && scope === "" && state.cluster?.locks > 0;
   const tone = drawHealth(state, () => {
@@ -134,9 +137,9 @@ function draw() {
   if (document.title !== title) document.title = title;
   if (paused) return;
   locks.settle();
-  drawCounts();
+  drawCounts(isPast);
   if (route.lock === null) list.draw();
-  else lockView.draw();
+  else lockView.drawWithAge(state.asOf);
   changes.draw();
   askVague();
   drawnMs = performance.now() - began;
@@ -150,24 +153,28 @@ function drawSoon() {
 // Return true if the list of held locks is complete and current.
 const isSettled = () => state.link === "live" && !state.reading && state.asOf === null;
 
-function drawCounts() {
+function drawCounts(isPast) {
   const nShown = locks.shown.length,
     filtered = route.find !== "" || route.prefix !== "";
-  let waiting = 0,
-    n = nShown;
+  const waiting = locks.countWaiters();
+  let n = nShown;
   for (const lock of locks.all.values()) {
-    waiting += lock.waiters;
     if (lock.placed && lock.n === 0 && route.find === "") n--;
   }
   const what = route.find === "" ? "held" : n === 1 ? "matches" : "match",
     when = state.asOf !== null ? ` at ${clockTime(state.asOf)}` : "";
-  say(find("count"), `${n.toLocaleString()} ${n === 1 ? "lock" : "locks"} ${what}${when}`);
-  find("waiting").hidden = waiting === 0 || route.lock !== null;
+  if (state.unreadable || (!state.listed && isPast)) say(find("count"), "The held locks are unknown");
+  // The gateway omits the locks that the user may not read, so an empty directory may not be empty.
+  else if (state.listed && !state.any && scope !== "" && state.cluster?.locks > 0)
+    say(find("count"), `No held locks that you have permission to view${when}`);
+  else if (!state.listed) say(find("count"), "Loading locks…");
+  else say(find("count"), `${n.toLocaleString()} ${n === 1 ? "lock" : "locks"} ${what}${when}`);
+  find("waiting").hidden = !state.listed || waiting === 0 || route.lock !== null;
   say(find("waiting"), waiting === 1 ? "1 waiter" : `${waiting.toLocaleString()} waiters`);
   const empty = isSettled() && nShown === 0;
   find("nothing").hidden = !empty || filtered || state.unreadable;
   find("no-match").hidden = !empty || !filtered;
-  find("grid").hidden = nShown === 0 && (empty || state.asOf !== null);
+  find("grid").hidden = nShown === 0 && (empty || isPast);
 }
 
 // ---- Event stream ------------------------------------------------------------------------------
@@ -193,6 +200,7 @@ function onEvent(type, event) {
     state.cluster = event;
   } else if (type === "state") {
     void readList();
+    lockView.touch(); // The lock may have changed while no events arrived.
   } else {
     state.any = true;
     const identified = locks.identify(event);
@@ -240,6 +248,7 @@ async function readList() {
     }
   } while (cursor !== null);
   locks.finish();
+  state.listed = true;
   state.reading = false;
   drawSoon();
 }
@@ -282,14 +291,15 @@ async function follow() {
 }
 
 // Fetch from the gateway each visible lock whose data is incomplete because events do not carry all fields.  During a
-// search, fetch every incomplete lock, because any of them may match.
+// search, fetch every incomplete lock, because any of them may match.  The count of waiters needs every queue.
 function askVague() {
   const moment = Date.now();
   if (state.link !== "live" || state.reading || route.lock !== null || route.period !== null) return;
   const searching = locks.words.length > 0;
-  for (const lock of searching ? locks.all.values() : list.inView) {
+  const lacksQueue = (lock) => lock.partial && lock.waiters > 0;
+  for (const lock of searching ? locks.all.values() : [...list.inView, ...locks.shown.filter(lacksQueue)]) {
     if (nAsked >= ASK_AT_ONCE) return;
-    const incomplete = lock.vague || (searching && lock.partial);
+    const incomplete = lock.vague || (searching && lock.partial) || lacksQueue(lock);
     const intervalMs = lock.n === 0 && lock.who !== "" ? ASK_BLOCKED_MS : ASK_AGAIN_MS;
     if (!incomplete || lock.n + lock.waiters === 0 || moment - (lock.askedAt ?? 0) < intervalMs) continue;
     lock.askedAt = moment;
@@ -316,7 +326,7 @@ function askVague() {
 
 function askToken(why) {
   if (!find("sign-in").hidden) return; // The sign-in form is already open: several requests can fail together.
-  Object.assign(state, { any: false, cluster: null });
+  Object.assign(state, { any: false, cluster: null, listed: false });
   find("sign-in").hidden = false;
   find("main").hidden = true;
   document.body.classList.add("asking");

@@ -163,3 +163,6 @@ export function blockerOf(blocker, name) {
   if (!blocker.hold) return "blocked by another lock";
   return `blocked by ${blocker.lock_id === name ? "" : `${blocker.lock_id}, held by `}${whoAndHostOf(blocker.hold)}`;
 }
+
+// Return "needs 2 of 3" for a waiter for a pool, and "" for any other waiter.
+export const needsOf = ({ n_needed: needed, n_locks: size }) => (needed < size ? `needs ${needed} of ${size}` : "");
