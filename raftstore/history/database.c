@@ -42,6 +42,8 @@ static const char schema[] =
 
 /* These additions keep the file usable for version 0.6.0.  `stale_jobs` is described in jobs.c. */
 static const char additions[] = "INSERT OR IGNORE INTO usage VALUES (6, 0);"
+                                "CREATE TABLE IF NOT EXISTS outages("
+                                "  stamp INTEGER PRIMARY KEY, duration);"
                                 "CREATE TEMP TABLE stale_jobs(path PRIMARY KEY);"
                                 "CREATE TEMP TRIGGER job_removed AFTER DELETE ON jobs BEGIN"
                                 "  DELETE FROM stale_jobs WHERE path = old.path;"

@@ -19,7 +19,7 @@
 #define IS_REAL_GAP " (reason != 1 OR share != 0)"
 
 /* An element of a batch.  The record's texts follow it.  A record with token 0 announces that the
- * wall clock showed `end_ns` at the cluster time `start_ns`. */
+ * wall clock showed `end_ns` at the cluster time `start_ns`, or else an outage of `run_ms`. */
 struct history_item {
     uint64_t index;
     size_t size; /* Distance to the next element. */
@@ -190,6 +190,12 @@ void jobs_describe(struct history_db *d, uint64_t now_ns, Hf__HoldRecord *m);
 void jobs_trim(struct history_db *d);
 /* Set the jobs of task->status. */
 void jobs_report(struct history_db *d, struct history_task *task);
+
+/* outages.c */
+
+void outages_add(struct history_db *d, uint64_t stamp_ns, uint64_t duration_ns);
+/* Set `spans_outage` and `may_be_lost` of a record that has cluster times. */
+void outages_mark(struct history_db *d, Hf__HoldRecord *m);
 
 /* wall_clock.c */
 

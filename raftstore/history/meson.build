@@ -7,6 +7,7 @@ history_lib = static_library(
     'filter.c',
     'history.c',
     'jobs.c',
+    'outages.c',
     'ranking.c',
     'record.c',
     'recorder.c',

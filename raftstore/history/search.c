@@ -1,6 +1,8 @@
 /* Responds to queries of the history. */
 #include "raftstore/history/search.h"
 
+#include "raftstore/wire/holder.h"
+
 #include <stdlib.h>
 
 #define GAPS_MAX     64u /* Beyond this number, older gaps are merged into similar ones. */
@@ -50,7 +52,10 @@ static Hf__HoldRecord *combine(const struct history_search *s,
     if (present == NULL) {
         if (row != NULL && row->ending == LOCK_ENDING_NONE && s->task->type == HISTORY_SEARCH)
             row->ending = LOCK_ENDING_UNKNOWN;
-        return row;
+        if (row == NULL)
+            return NULL;
+        outages_mark(s->db, row);
+        return !s->q->failed || wire_record_failed(row) || row->may_be_lost ? row : NULL;
     }
     struct lock_record r = *present;
     if (row != NULL) {
@@ -64,6 +69,7 @@ static Hf__HoldRecord *combine(const struct history_search *s,
         return NULL;
     row = arena_alloc(arena, sizeof *row);
     record_to_message(&r, row);
+    outages_mark(s->db, row);
     return row;
 }
 
@@ -90,7 +96,7 @@ static sqlite3_stmt *select_tokens(struct history_search *s)
 {
     if (s->q->jobs == HF__QUERY__JOBS__LATEST_RUNS)
         return SEARCH(s, "SELECT token FROM holds WHERE token IN (SELECT token FROM jobs)"
-                         " AND token < ?8 AND failed >= ?6" IN_SCOPE READABLE " ORDER BY 1 DESC");
+                         " AND token < ?8" MAY_HAVE_FAILED IN_SCOPE READABLE " ORDER BY 1 DESC");
     if (s->path.size > 0 && !search_period_is_smaller(s, UINT32_MAX))
         return SEARCH(s, "SELECT token" HOLDS_BY_PATH IS_NAME MATCHES " UNION ALL "
                          "SELECT token" HOLDS_BY_PATH " path IN" ABOVE MATCHES " UNION ALL "
@@ -275,6 +281,8 @@ void search_run(struct history_db *d, struct history_task *task)
         list_records(&s);
     if (is_client || s.page->cursor == 0)
         list_gaps(&s);
+    if (is_client || q->token == 0)
+        outages_list(&s);
     if (is_client)
         show_wall_times(&s);
     else if (q->token == 0)

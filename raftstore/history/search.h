@@ -24,9 +24,10 @@
 #define IS_LISTED " AND NOT (?12 AND +share = 6)" /* Only other nodes get SHARE_KEPT. */
 #define OVERLAPS  " AND start <= ?5 AND stop >= ?4"
 #define READABLE  " AND (?7 = x'' OR readable(modes, ?7, ?1))"
+#define MAY_HAVE_FAILED                                                                            \
+    " AND (failed >= ?6 OR EXISTS (SELECT 1 FROM outages WHERE stamp >= start AND stamp < stop))"
 #define MATCHES                                                                                    \
-    " AND token < ?8 AND start <= ?5 AND (stop >= ?4 OR is_open) AND failed >= ?6" READABLE        \
-        IS_LISTED
+    " AND token < ?8 AND start <= ?5 AND (stop >= ?4 OR is_open)" MAY_HAVE_FAILED READABLE IS_LISTED
 
 /* A plus sign removes the affinity of usage.share, which would prevent a search of the index. */
 #define HOLDS_BY_PATH " FROM holds INDEXED BY holds_by_path WHERE"
@@ -59,5 +60,8 @@ bool search_period_is_smaller(struct history_search *s, uint64_t n_max);
 
 /* Set the totals of the page (summary.c). */
 void summary_list(struct history_search *s);
+
+/* Set the outages of the page (outages.c).  Another node gets each stamp and duration instead. */
+void outages_list(const struct history_search *s);
 
 #endif

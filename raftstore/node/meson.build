@@ -36,6 +36,7 @@ node_lib = static_library(
     'node_level.c',
     'node_mark.c',
     'node_metrics.c',
+    'node_outage.c',
     'node_policy.c',
     'node_readiness.c',
     'node_restore.c',

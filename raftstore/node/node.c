@@ -145,6 +145,7 @@ static void on_check(uv_check_t *check)
     if (node_is_alive(n))
         flush_replica(n);
     node_history_serve(n);
+    node_outage_turn(n);
     stream_hub_flush(&n->hub);
     write_log(n);
     node_trust_enforce(n);

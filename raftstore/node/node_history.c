@@ -17,6 +17,7 @@ void node_history_start(struct node *n)
                                     n->config.history_mib << 20};
     if (config.age_ms == 0 || config.size_bytes == 0)
         return;
+    node_outage_start(n);
     int error = history_start(n->config.loop, &config, &n->history.history);
     if (error < 0)
         LOG_WARN("cannot start the history; locks are not affected", "why=%s",
@@ -59,12 +60,16 @@ void node_history_effects(struct node *n,
     bool has_clock = (command->op == LOCK_OP_TERM_START || command->op == LOCK_OP_TICK) &&
                      command->mtime_ns != 0;
     h->stamp_ns = command->stamp_ns;
+    if (has_clock && command->op == LOCK_OP_TERM_START)
+        node_outage_term_started(n, command);
     if (has_clock)
         h->logged_offset_ns = (int64_t)(command->mtime_ns - command->stamp_ns);
     if (h->history == NULL)
         return;
     if (has_clock)
         history_add_clock(h->history, index, command->stamp_ns, command->mtime_ns);
+    if (command->op == LOCK_OP_TICK && command->run_ms != 0)
+        history_add_outage(h->history, index, command->run_ms);
     for (size_t i = 0; i < effects->n_records; i++) {
         const struct lock_record *r = &effects->records[i];
         progress_step(&n->progress);

@@ -49,6 +49,12 @@ struct node_history {
     struct history *history;  /* NULL if the history is off. */
     uint64_t stamp_ns;        /* Cluster time of the last applied command. */
     int64_t logged_offset_ns; /* Wall clock minus cluster time, according to the log. */
+    uint64_t led_wall_ns;     /* When this node last had a leader; 0 = unknown. */
+    uint64_t saved_wall_ns;   /* The last such time that was stored. */
+    uint64_t led_term;        /* The term of that leader. */
+    uint64_t turn_mono_ns;    /* The last turn of the event loop. */
+    uint64_t stale_mono_ns;   /* Until then, that leader may be gone without this node knowing. */
+    uint64_t outage_ms;       /* An outage that this leader has yet to log. */
     Hf__History *page;        /* The result that node_history_respond() is about to send. */
     struct node_history_queries queries;
     struct node_history_copy copy;
@@ -96,6 +102,14 @@ uint64_t node_history_next_peer(const struct node *n, uint64_t after);
 void node_history_send(struct node *n, uint64_t to, Hf__HistoryCopy m);
 void node_history_copy_sweep(struct node *n);
 void node_history_copy_receive(struct node *n, uint64_t from, const Hf__HistoryCopy *m);
+
+/* node_outage.c: measures the periods without a leader. */
+
+void node_outage_start(struct node *n);
+/* Call before `logged_offset_ns` is updated for the command. */
+void node_outage_term_started(struct node *n, const struct lock_command *c);
+/* Call once per turn of the event loop. */
+void node_outage_turn(struct node *n);
 
 /* node_job_metrics.c */
 

@@ -375,17 +375,28 @@ void replica_limit_epoch(struct replica *r, uint64_t epoch)
     r->lead.epoch_limit = epoch;
 }
 
-void replica_log_wall_time(struct replica *r, uint64_t now_ns, uint64_t wall_ns)
+static void log_tick(struct replica *r, uint64_t now_ns, uint64_t wall_ns, uint64_t outage_ms)
 {
     Hf__Command command = HF__COMMAND__INIT;
     struct buf packed = BUF_INIT;
     command.op = LOCK_OP_TICK;
     command.mtime_ns = wall_ns;
+    command.run_ms = outage_ms;
     pack_add(&packed, &command.base);
     replica_enter(r, now_ns);
     if (replica_is_leader(r) && r->ready)
         propose_add_own(r, buf_bytes(&packed));
     buf_deinit(&packed);
+}
+
+void replica_log_wall_time(struct replica *r, uint64_t now_ns, uint64_t wall_ns)
+{
+    log_tick(r, now_ns, wall_ns, 0);
+}
+
+void replica_log_outage(struct replica *r, uint64_t now_ns, uint64_t duration_ms)
+{
+    log_tick(r, now_ns, 0, duration_ms);
 }
 
 /* Propose the first entry of a term. Once it is applied, the leader knows the commit index and may

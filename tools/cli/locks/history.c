@@ -17,12 +17,14 @@ struct history_listing {
     Hf__Query query;
     uint64_t n_left; /* Rows that --limit still allows. */
     bool more;
+    bool has_marks;       /* A record spans an outage. */
     bool has_other_paths; /* A record has another path than the query. */
     uint64_t complete_since_ns;
     int code;
     json_t *result, *rows; /* With --json. */
     struct table table;
-    struct buf footer;
+    struct buf footer, outages;
+    bool has_outages; /* A node has reported the outages, of which there may be none. */
 };
 
 /* A terminal shows local time, in which the options are read.  Other output keeps UTC. */
@@ -61,9 +63,12 @@ static void add_ending(struct table *t, const Hf__HoldRecord *r)
     /* The lease of --at-least is meant to run out. */
     bool is_finished = r->ending == LOCK_ENDING_EXPIRED && r->outcome != LOCK_OUTCOME_UNKNOWN &&
                        r->outcome != LOCK_OUTCOME_EXITED + EXIT_LOST;
-    buf_printf(&text, "%s%s", is_finished ? "finished" : wire_ending_name(r->ending),
+    buf_printf(&text, "%s%s%s", r->spans_outage ? "*" : "",
+               is_finished ? "finished" : wire_ending_name(r->ending),
                r->broken_by.len > 0 ? " by " : "");
     buf_add(&text, r->broken_by.data, r->broken_by.len);
+    if (r->may_be_lost && r->ending == LOCK_ENDING_RELEASED)
+        buf_printf(&text, " or lost");
     table_add(t, buf_bytes(&text));
     buf_deinit(&text);
 }
@@ -152,6 +157,22 @@ static void add_gaps(struct history_listing *l, const Hf__History *page)
         l->complete_since_ns = page->complete_since_ns;
 }
 
+static void add_outages(struct history_listing *l, const Hf__History *page)
+{
+    json_t *list = json_array();
+    for (size_t i = 0; i + 1 < page->n_outages; i += 2) {
+        char from[32], to[32], duration[32];
+        uint64_t from_ns = page->outages[i], to_ns = page->outages[i + 1];
+        buf_printf(&l->outages, "Outage from %s until %s: no leader for %s.\n",
+                   text_of_time(from_ns / NS_PER_MS, from), text_of_time(to_ns / NS_PER_MS, to),
+                   text_of_duration((to_ns - from_ns) / NS_PER_MS, duration));
+        (void)json_array_append_new(list, json_pack("{s:o, s:o}", "from", instant_json(from_ns),
+                                                    "to", instant_json(to_ns)));
+    }
+    json_set(l->result, "outages", list);
+    l->has_outages = true;
+}
+
 static void on_page(void *arg, const struct client_reply *reply)
 {
     struct history_listing *l = arg;
@@ -167,6 +188,7 @@ static void on_page(void *arg, const struct client_reply *reply)
     for (size_t i = 0; i < n && l->n_left > 0; i++, l->n_left--) {
         l->has_other_paths |= l->query.summary || !bytes_equal(pack_bytes(page->records[i]->path),
                                                                pack_bytes(l->query.path));
+        l->has_marks |= !l->query.summary && page->records[i]->spans_outage;
         if (l->cli->json)
             (void)json_array_append_new(l->rows, l->query.summary ? totals_json(page->totals[i])
                                                                   : record_json(page->records[i]));
@@ -176,6 +198,8 @@ static void on_page(void *arg, const struct client_reply *reply)
             add_record(&l->table, page->records[i]);
     }
     add_gaps(l, page);
+    if (page->has_outages && !l->has_outages)
+        add_outages(l, page);
 }
 
 static int print_listing(struct history_listing *l)
@@ -204,6 +228,11 @@ static int print_listing(struct history_listing *l)
     buf_printf(
         &l->footer, "The history is complete since %s.\n",
         text_of_time(l->complete_since_ns / NS_PER_MS + (l->footer.size > 0 ? 999 : 0), since));
+    buf_add(&l->footer, l->outages.data, l->outages.size);
+    if (l->has_marks)
+        buf_printf(&l->footer, "* The hold spans an outage.\n");
+    if (!l->has_outages)
+        buf_printf(&l->footer, "Outages are unknown: upgrade the nodes to record them.\n");
     if (l->table.n_cells == l->table.n_columns && l->query.path.len > 0) {
         bool is_filtered = l->query.failed || l->query.since_ns != 0 || l->query.until_ns != 0;
         buf_printf(&l->footer, "No hold of ");
@@ -237,6 +266,7 @@ static int list(struct history_listing *l)
     table_deinit(&l->table);
     json_decref(l->result);
     buf_deinit(&l->footer);
+    buf_deinit(&l->outages);
     return code;
 }
 

@@ -210,6 +210,10 @@ json_t *record_json(const Hf__HoldRecord *r)
         json_set_bool(o, "stopped", true);
     if (r->is_downgraded)
         json_set_bool(o, "downgraded", true);
+    if (r->spans_outage)
+        json_set_bool(o, "spans_outage", true);
+    if (r->may_be_lost)
+        json_set_bool(o, "may_be_lost", true);
     if (r->outcome != LOCK_OUTCOME_UNKNOWN)
         json_set_number(o, "run_ms", r->run_ms);
     if (r->outcome >= LOCK_OUTCOME_EXITED)

@@ -128,6 +128,10 @@ static void add_record(struct buf *o, const Hf__HoldRecord *r)
         json_add_bool(o, "stopped", true);
     if (r->is_downgraded)
         json_add_bool(o, "downgraded", true);
+    if (r->spans_outage)
+        json_add_bool(o, "spans_outage", true);
+    if (r->may_be_lost)
+        json_add_bool(o, "may_be_lost", true);
     if (r->interval_ns != 0)
         json_add_u64(o, "interval_ms", r->interval_ns / NS_PER_MS);
     if (r->is_overdue || r->is_failing)
@@ -158,6 +162,18 @@ static void add_gaps(struct buf *o, const Hf__History *page)
     json_close(o, ']');
 }
 
+static void add_outages(struct buf *o, const Hf__History *page)
+{
+    json_open_list(o, "outages");
+    for (size_t i = 0; i + 1 < page->n_outages; i += 2) {
+        json_open_object(o, NULL);
+        json_add_instant(o, "from", page->outages[i] / NS_PER_MS);
+        json_add_instant(o, "to", page->outages[i + 1] / NS_PER_MS);
+        json_close(o, '}');
+    }
+    json_close(o, ']');
+}
+
 /* Respond with the readable records of a page.  Return: false if the next page is needed first. */
 static bool respond_page(struct history_request *h, const Hf__History *page)
 {
@@ -183,6 +199,8 @@ static bool respond_page(struct history_request *h, const Hf__History *page)
     }
     json_close(&o, ']');
     add_gaps(&o, page);
+    if (page->has_outages)
+        add_outages(&o, page);
     (void)snprintf(digits, sizeof digits, "%llu", (unsigned long long)cursor);
     if (cursor != 0)
         json_add_text(&o, "cursor", digits);

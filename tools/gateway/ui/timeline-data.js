@@ -34,6 +34,7 @@ export async function loadTimeline(path, period, search, signal) {
     const to = await eachPage({ ...query, ...filter, step }, nPages, signal, (page) => {
       for (const hold of page.records) data.holds.set(hold.token, hold);
       for (const gap of page.gaps) data.gaps.set(`${gap.reason} ${gap.share} ${gap.from}`, gap);
+      data.outages ??= page.outages;
       data.completeSince = Math.max(data.completeSince, instant(page.complete_since));
     });
     if (to) data.gaps.set(`unloaded ${share}`, { reason: "unloaded", share, from: null, to });

@@ -30,10 +30,12 @@ const reasons = {
 
 const duration = (ms) => (ms < 1000 ? `${ms} ms` : span(ms));
 const hasResult = (hold) => hold.run_ms !== undefined;
+const mayHaveFailed = (hold) => hold.failed || hold.may_be_lost;
 const runTime = (hold) => Math.min(hold.run_ms ?? Infinity, hold.duration_ms);
 
 function resultOf(hold) {
   const ending = { held: "still held", broken: `broken by ${hold.broken_by}`, unknown: "end unknown" };
+  if (hold.may_be_lost && hold.end === "released") return "released or lost";
   if (!hasResult(hold)) return ending[hold.end] ?? hold.end;
   const failure = hold.exit_status === undefined ? "failed" : `failed with exit status ${hold.exit_status}`;
   const result = hold.stopped ? "stopped" : hold.failed ? failure : "succeeded";
@@ -48,12 +50,18 @@ function describe(hold) {
     hold.waited_ms > 0 && `waited ${duration(hold.waited_ms)}`,
     resultOf(hold),
     rest >= 1000 && `kept the lock for ${duration(rest)} more`,
+    hold.spans_outage && "spans an outage",
     hold.downgraded && "downgraded to shared",
     hold.note && `note: ${hold.note}`,
     `token ${hold.token}`,
   ]
     .filter(Boolean)
     .join(" · ");
+}
+
+function outageLine(outage) {
+  const [from, to] = [outage.from, outage.to].map(instant);
+  return make("li", { text: `Outage from ${fullTime(from)} until ${fullTime(to)}: no leader for ${span(to - from)}.` });
 }
 
 // Create an element with text that users have chosen.
@@ -71,7 +79,7 @@ function rowsOf({ jobs, holds }) {
     rows.get(hold.lock_id).holds.push(hold);
   }
   for (const row of rows.values()) {
-    row.hasFailures = row.holds.some((hold) => hold.failed);
+    row.hasFailures = row.holds.some(mayHaveFailed);
     row.isJob = row.latest !== undefined || row.holds.some((hold) => hold.job);
     row.rank = { overdue: 7, failed: 6 }[row.latest?.alert] ?? (row.latest ? 4 : 2 * row.isJob) + row.hasFailures;
   }
@@ -186,7 +194,7 @@ export class Timeline {
 
   #bar(hold, isLast) {
     const from = instant(hold.start);
-    const kind = hold.failed ? "failed" : hold.end === "held" && !hasResult(hold) ? "held" : "ended";
+    const kind = mayHaveFailed(hold) ? "failed" : hold.end === "held" && !hasResult(hold) ? "held" : "ended";
     const select = () => {
       this.#selected = hold.token;
       find("timeline-rows").querySelector(".selected")?.classList.remove("selected");
@@ -216,6 +224,7 @@ export class Timeline {
       ...[...this.#data.gaps.values()]
         .filter(concerns)
         .map((gap) => part("gap", instant(gap.from) ?? 0, instant(gap.to) + 1)),
+      ...(this.#data.outages ?? []).map(({ from, to }) => part("outage", instant(from), instant(to))),
       latest?.alert === "overdue" && part("missing", instant(latest.start) + latest.interval_ms, now()),
       ...holds
         .filter((hold) => hold.duration_ms - runTime(hold) >= 1000)
@@ -275,7 +284,7 @@ export class Timeline {
   }
 
   #draw() {
-    const { jobs, gaps, completeSince } = this.#data;
+    const { jobs, gaps, outages, completeSince } = this.#data;
     const rows = rowsOf(this.#data),
       shown = rows.slice(0, jobs.size + ROWS_MAX);
     const focused = document.activeElement?.dataset.token;
@@ -284,6 +293,7 @@ export class Timeline {
     this.#drawAxis();
     this.#drawRuns();
     find("timeline-gaps").replaceChildren(
+      ...(outages?.map(outageLine) ?? [make("li", { text: "Outages are unknown: upgrade the nodes to record them." })]),
       ...[...gaps.values()].map((gap) => {
         const when = `${gap.from ? `From ${fullTime(instant(gap.from))} until` : "Until"} ${fullTime(instant(gap.to))}`;
         const what = `${shares[gap.share] ?? "Holds"} ${reasons[gap.reason] ?? "are missing"}`;
