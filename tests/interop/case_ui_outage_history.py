@@ -25,7 +25,7 @@ def main(t: Test) -> None:
     b = open_page(t, g)
     b.click("#history-toggle")
     b.wait_text("#timeline-gaps", "no leader for")
-    wait_count(b, ".outage", 2)
+    wait_count(b, ".track .outage", 2)
     wait_count(b, ".span.failed", 1)
     check_layout(b, "outage")
     b.close()

@@ -103,6 +103,8 @@ def main(t):
     never -= {(shape, "via") for shape in SHAPES}  # These need a gateway: case_holder_hosts.py checks them.
     never -= {("gap", name) for name in SHAPES["gap"]}  # case_history_faults.py checks these.
     never -= {("record", "stopped"), ("record", "downgraded")}  # case_history.py checks these.
+    # case_history_outage.py checks these.
+    never -= {("outage", "from"), ("outage", "to"), ("record", "spans_outage"), ("record", "may_be_lost")}
     never -= {(shape, name) for shape in SHAPES if shape.startswith("member ") for name in SHAPES[shape]}
     never -= {(shape, name) for shape in MACHINES for name in SHAPES[shape]}
     equal(sorted(never), [], "fields that were never seen")
