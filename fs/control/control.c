@@ -1,11 +1,11 @@
 #include "fs/control/control_internal.h"
 
 #include "fs/attr/attr.h"
+#include "fs/command/root_getattr.h"
 #include "fs/fuse/fuse_request.h"
 #include "fs/fuse/reply.h"
 #include "fs/loss/lost_walk.h"
 #include "fs/ops/ops.h"
-#include "fs/ops/root_getattr.h"
 #include "fs/watch/inotify_replies.h"
 #include "raftstore/base/lock_name.h"
 

@@ -79,7 +79,7 @@ struct current_request {
     } handed_over;
 };
 
-/* A LOOKUP that was answered from memory (fs/ops/own_lookup.h). */
+/* A LOOKUP that was answered from memory (fs/command/own_lookup.h). */
 struct unconfirmed_lookup {
     uint32_t thread; /* 0: the slot is empty. */
     /* The thread has had ESTALE, so the kernel does not retry its system call again. */
@@ -105,7 +105,7 @@ struct fs {
 
     struct tls_validity tls_periods[TLS_PARTS]; /* Zeros without TLS. */
     struct fuse_stats stats;
-    bool root_stale; /* The root's cached attributes may be stale (fs/ops/root_getattr.h). */
+    bool root_stale; /* The root's cached attributes may be stale (fs/command/root_getattr.h). */
     /* Twice the latency of the last query of the root directory; a lower bound for the timeout of
      * the next one. */
     uint64_t root_timeout_ms;
@@ -157,7 +157,7 @@ struct fs {
     uv_timer_t wake_timer;
     /* Called when an owner unlocks a pinned lease, so that owners do not depend on requests. */
     void (*wake_lease_waiters)(struct fs *fs, struct lease *lease);
-    LIST_HEAD(, reinstatement) reinstatements; /* See fs/ops/lease_reinstate.h. */
+    LIST_HEAD(, reinstatement) reinstatements; /* See fs/command/lease_reinstate.h. */
     unsigned n_tree_checks; /* Deadlock checks in flight (fs/flock/tree_deadlock.h). */
     uint64_t n_lock_owners_made;
     /* Locks and leases that may have been lost and must be checked with the cluster. */
@@ -173,7 +173,7 @@ struct fs {
     struct lookup_repeat lookup_repeat;
     struct timed_out_walks timed_out_walks;
     struct dircache dircache;
-    struct dir_refresh *dir_refresh; /* Busy directories (fs/ops/dir_refresh.h). */
+    struct dir_refresh *dir_refresh; /* Busy directories (fs/command/dir_refresh.h). */
     struct unconfirmed_lookup unconfirmed[FS_UNCONFIRMED_LOOKUPS]; /* Indexed by thread ID. */
     struct detached_call *detached_calls; /* Left by version 0.3.0; see fs/recovery. */
     uint64_t ended_early_boot_ns;         /* When a session last ended before its deadline, or 0. */

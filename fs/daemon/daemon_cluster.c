@@ -1,11 +1,11 @@
 /* Starts the embedded store and the client, and passes the client's events to the file system. */
 #include "fs/attr/attr.h"
+#include "fs/command/root_getattr.h"
 #include "fs/core/fs.h"
 #include "fs/daemon/daemon_internal.h"
 #include "fs/daemon/fuse_session.h"
 #include "fs/daemon/heartbeat.h"
 #include "fs/loss/lock_lost.h"
-#include "fs/ops/root_getattr.h"
 #include "fs/recovery/restore.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/version.h"

@@ -1,6 +1,6 @@
 #include "fs/daemon/heartbeat.h"
 
-#include "fs/ops/lease_reinstate.h"
+#include "fs/command/lease_reinstate.h"
 #include "fs/supervisor/supervisor.h"
 #include "fs/supervisor/watchdog.h"
 #include "raftstore/base/clock.h"

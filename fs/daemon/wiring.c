@@ -4,6 +4,8 @@
 
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/cluster/pending_commands.h"
+#include "fs/command/dir_refresh.h"
+#include "fs/command/lease_reinstate.h"
 #include "fs/control/control.h"
 #include "fs/file/dir_handle.h"
 #include "fs/file/handle.h"
@@ -18,8 +20,6 @@
 #include "fs/loss/lock_lost.h"
 #include "fs/loss/lost_walk.h"
 #include "fs/loss/revalidate.h"
-#include "fs/ops/dir_refresh.h"
-#include "fs/ops/lease_reinstate.h"
 #include "fs/ops/ops.h"
 #include "fs/ops/rate_limit.h"
 #include "fs/recovery/detached_calls.h"

@@ -1,4 +1,4 @@
-/* What a descriptor has written of a command or note without a newline (fs/ops/write_lines.h). */
+/* What a descriptor has written of a command or note without a newline (fs/command/write_lines.h). */
 #ifndef HOLDFAST_FS_FILE_OPEN_LINE_H
 #define HOLDFAST_FS_FILE_OPEN_LINE_H
 

@@ -41,7 +41,7 @@ struct lease_path;
 struct lock_owner;
 struct succession;
 
-/* What a lease's file contains if its creator turns it into a small file (fs/ops/write_draft.h).  The
+/* What a lease's file contains if its creator turns it into a small file (fs/command/write_draft.h).  The
  * values are saved. */
 enum lease_draft_state {
     DRAFT_NONE,     /* The note. */

@@ -1,7 +1,13 @@
 /* FUSE handlers for CREATE, OPEN, FLUSH, RELEASE and FSYNC. */
-#include "fs/ops/small_file_create.h"
+#include "fs/command/small_file_create.h"
 
 #include "fs/attr/attr.h"
+#include "fs/command/create_reply.h"
+#include "fs/command/lease_acquire.h"
+#include "fs/command/report_open.h"
+#include "fs/command/small_file_change.h"
+#include "fs/command/small_file_ops.h"
+#include "fs/command/write_draft.h"
 #include "fs/compat/core/features.h"
 #include "fs/file/handle.h"
 #include "fs/file/name_access.h"
@@ -13,13 +19,8 @@
 #include "fs/loss/fence.h"
 #include "fs/loss/job_signal.h"
 #include "fs/loss/lock_lost.h"
-#include "fs/ops/lease_acquire.h"
 #include "fs/ops/ops.h"
-#include "fs/ops/report_open.h"
-#include "fs/ops/small_file_change.h"
-#include "fs/ops/small_file_ops.h"
 #include "fs/ops/write.h"
-#include "fs/ops/write_draft.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/poller.h"
 #include "raftstore/base/lock_name.h"
@@ -27,24 +28,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-
-bool ops_reply_create(fuse_req_t req, struct handle *h, struct fuse_file_info fi, double timeout_s)
-{
-    struct fs *fs = h->fs;
-    struct fuse_entry_param entry = {.ino = h->inode->number, .attr_timeout = timeout_s};
-    name_access_create(req, h);
-    job_signal_on_open(h, (uint32_t)fuse_req_ctx(req)->pid);
-    handle_changed(h);
-    attr_inode(h->inode, &entry.attr);
-    fi.fh = h->number;
-    fi.direct_io = 1;
-    inode_looked_up(h->inode);
-    if (fs_reply_create(req, &entry, &fi) == 0)
-        return true;
-    handle_unref(fs, h); /* No RELEASE follows a failed CREATE. */
-    inode_forget(&fs->inodes, entry.ino, 1);
-    return false;
-}
 
 /* Reply to CREATE with a new handle. Return: false if the kernel no longer waits for the reply. */
 static bool reply_create(struct lease_acquire *a, struct inode *inode, struct lease *l)
@@ -64,7 +47,7 @@ static bool reply_create(struct lease_acquire *a, struct inode *inode, struct le
         referent_apply(handle, ON_NARROW);
     else if (l != NULL)
         draft_truncate(l, 0);
-    return ops_reply_create(request, handle, a->fi, attr_timeout_s(fs, inode));
+    return create_reply(request, handle, a->fi, attr_timeout_s(fs, inode));
 }
 
 /* Handle O_CREAT without O_EXCL: open the name without locking it. Nothing is sent to the cluster

@@ -84,8 +84,4 @@ void ops_rename(fuse_req_t req,
 /* The handler table for libfuse. */
 extern const struct fuse_lowlevel_ops fs_ops;
 
-/* Reply to CREATE with a new handle, whose attributes the kernel may cache for `timeout_s`.
- * Return: false if the kernel no longer waits for the reply; the handle is then freed. */
-bool ops_reply_create(fuse_req_t req, struct handle *h, struct fuse_file_info fi, double timeout_s);
-
 #endif

@@ -1,14 +1,14 @@
 /* FUSE handlers for SYMLINK and READLINK. Programs such as Emacs lock by creating a symbolic link,
  * whose target is stored as the lease's note. */
-#include "fs/ops/small_file_change.h"
+#include "fs/command/small_file_change.h"
 
 #include "fs/cluster/cluster_rpc.h"
+#include "fs/command/lease_acquire.h"
+#include "fs/command/small_file_create.h"
 #include "fs/fuse/reply.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/loss/lost_walk.h"
-#include "fs/ops/lease_acquire.h"
 #include "fs/ops/ops.h"
-#include "fs/ops/small_file_create.h"
 #include "fs/watch/inotify_replies.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/base/protocol.h"

@@ -1,6 +1,8 @@
 /* FUSE handler for UNLINK, which releases a lease or a lock without contents, or removes a file. */
 #include "fs/ops/ops.h"
 
+#include "fs/command/lease_renew_release.h"
+#include "fs/command/small_file_change.h"
 #include "fs/compat/core/features.h"
 #include "fs/file/permission.h"
 #include "fs/file/tree_lock.h"
@@ -8,8 +10,6 @@
 #include "fs/flock/request.h"
 #include "fs/fuse/reply.h"
 #include "fs/fuse/request_progress.h"
-#include "fs/ops/lease_renew_release.h"
-#include "fs/ops/small_file_change.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/inotify_replies.h"
 #include "raftstore/base/protocol.h"

@@ -5,13 +5,13 @@
  * page, and the mount raises it again after O_TRUNC, or when writes have moved the token past it. */
 #include "fs/wait/internal.h"
 
+#include "fs/command/write_lines.h"
 #include "fs/flock/handle_locks.h"
 #include "fs/flock/request.h"
 #include "fs/fuse/reply.h"
 #include "fs/fuse/request_id.h"
 #include "fs/loss/job_signal.h"
 #include "fs/ops/ops.h"
-#include "fs/ops/write_lines.h"
 #include "raftstore/base/log.h"
 
 #include <errno.h>

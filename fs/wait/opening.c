@@ -14,6 +14,7 @@
 
 #include "fs/attr/attr.h"
 #include "fs/cluster/cluster_rpc.h"
+#include "fs/command/dir_refresh.h"
 #include "fs/compat/core/features.h"
 #include "fs/file/name_access.h"
 #include "fs/file/user_access.h"
@@ -22,7 +23,6 @@
 #include "fs/fuse/request_id.h"
 #include "fs/inode/path.h"
 #include "fs/loss/job_signal.h"
-#include "fs/ops/dir_refresh.h"
 #include "fs/ops/ops.h"
 #include "fs/ops/rate_limit.h"
 #include "fs/sys/open_files.h"

@@ -8,11 +8,11 @@
 #include <stdlib.h>
 
 #include "fs/attr/lock_report.h"
+#include "fs/command/write_lines.h"
 #include "fs/config/options.h"
 #include "fs/control/event_log.h"
 #include "fs/core/owner_id.h"
 #include "fs/inode/path.h"
-#include "fs/ops/write_lines.h"
 #include "raftstore/auth/rate.h"
 #include "raftstore/base/address.h"
 #include "raftstore/base/duration.h"

@@ -1,4 +1,4 @@
-/* Unit tests of fs/ops/write_command.c and raftstore/base/duration.c. */
+/* Unit tests of fs/command/write_command.c and raftstore/base/duration.c. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,7 +8,7 @@
 
 #include <errno.h>
 
-#include "fs/ops/write_command.h"
+#include "fs/command/write_command.h"
 #include "raftstore/base/duration.h"
 
 static void test_written_commands_are_parsed(void **state)

@@ -1,0 +1,85 @@
+#include "fs/command/report_open.h"
+
+#include "fs/attr/attr.h"
+#include "fs/attr/lock_report.h"
+#include "fs/cluster/cluster_rpc.h"
+#include "fs/file/name_access.h"
+#include "fs/fuse/fuse_request.h"
+#include "fs/fuse/reply.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+
+struct snapshot_query {
+    struct fuse_request request; /* Must be the first member. */
+    struct handle *handle;
+    struct fuse_file_info fi;
+};
+
+/* Respond to OPEN with success, or with the positive errno @error. */
+static void finish(struct snapshot_query *q, int error)
+{
+    fuse_req_t request = error == 0 ? fuse_request_take(&q->request) : NULL;
+    if (request == NULL || fs_reply_open(request, &q->fi) < 0) {
+        fuse_request_reply_errno(&q->request, error);
+        handle_unref(q->request.fs, q->handle); /* No RELEASE follows a failed OPEN. */
+    }
+    free(q);
+}
+
+static void on_published(void *arg)
+{
+    finish(arg, 0);
+}
+
+static void on_report(void *arg, const struct client_reply *reply)
+{
+    struct snapshot_query *q = arg;
+    struct handle *h = q->handle;
+    struct buf text = BUF_INIT;
+    int error;
+    const Hf__Node *node = cluster_shown_node(reply, &error);
+    if (node == NULL || !fuse_request_waiting(&q->request)) {
+        finish(q, error);
+        return;
+    }
+    if (!name_access_may_read(h, node)) {
+        finish(q, EACCES);
+        return;
+    }
+    if (attr_hold(h->fs, node) != NULL)
+        lock_report_add(node, &text);
+    /* The lock is free, so serve the file's content; the kernel's cached size may still be 0. */
+    else if (node->file != NULL)
+        buf_add(&text, node->file->text.data, node->file->text.len);
+    else if (h->seen != 0)
+        buf_add(&text, REPORT_SNAPSHOT_GONE.data, REPORT_SNAPSHOT_GONE.size);
+    report_snapshot_attach(&h->inode->snapshot, &h->snapshot, buf_bytes(&text));
+    buf_deinit(&text);
+    inode_changed(h->inode);
+    handle_changed(h);
+    report_snapshot_publish(h->snapshot, h->fs, h->inode->number, on_published, q);
+}
+
+/* The open has failed with EINTR, so a restarted daemon must not restore the handle. */
+static void on_interrupt(struct fuse_request *request)
+{
+    handle_closed(((struct snapshot_query *)request)->handle);
+}
+
+bool snapshot_open(fuse_req_t req, struct handle *handle, const struct fuse_file_info *fi)
+{
+    const struct inode *inode = handle->inode;
+    /* A lock that is not held has no status report. It needs a new snapshot only to replace an old
+     * one that still has readers. */
+    bool has_report = inode->state != 0 || inode->snapshot.n_readers > 0;
+    if ((fi->flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY || !has_report || handle_is_plain(handle))
+        return false;
+    struct snapshot_query *q = xcalloc(1, sizeof *q);
+    q->handle = handle;
+    q->fi = *fi;
+    fuse_request_init(&q->request, req, on_interrupt);
+    cluster_show(&q->request, target_of_inode(inode), SHOW_TEXT, on_report);
+    return true;
+}

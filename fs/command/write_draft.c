@@ -1,0 +1,27 @@
+#include "fs/command/write_draft.h"
+
+#include <string.h>
+
+void draft_truncate(struct lease *lease, uint64_t size)
+{
+    struct buf *draft = &lease->draft;
+    if (size == 0 || size > DRAFT_BYTES_MAX) {
+        lease->draft_state = size == 0 ? DRAFT_EXACT : DRAFT_TOO_LONG;
+        buf_deinit(draft);
+    } else if (lease->draft_state == DRAFT_EXACT) {
+        if (size > draft->size)
+            memset(buf_reserve(draft, size - draft->size), 0, size - draft->size);
+        draft->size = size;
+    }
+    lease_changed(lease);
+}
+
+void draft_write(struct lease *lease, struct bytes data, uint64_t offset, bool is_append)
+{
+    uint64_t start = is_append ? lease->draft.size : offset;
+    if (start + data.size > lease->draft.size)
+        draft_truncate(lease, start + data.size);
+    if (lease->draft_state == DRAFT_EXACT)
+        memcpy(lease->draft.data + start, data.data, data.size);
+    lease_changed(lease);
+}

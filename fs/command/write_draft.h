@@ -1,0 +1,24 @@
+/* The draft of a lease: the bytes that its owners have written, as a file on a disk would have them.
+ *
+ * cp -p, install and tar create a file with O_EXCL, write it, and then set its mode, which turns the
+ * lease into a small file.  Until then, a default mount reads their writes as notes, which lose line
+ * ends and replace each other.  The file therefore gets the draft instead of the note. */
+#ifndef HOLDFAST_FS_COMMAND_WRITE_DRAFT_H
+#define HOLDFAST_FS_COMMAND_WRITE_DRAFT_H
+
+#include "fs/lease/lease_table.h"
+
+/* A longer copy usually fails anyway, because its first write does not fit in a note. */
+#define DRAFT_BYTES_MAX 1024u
+
+/* Return true if the lease can still become a small file with its draft.  @lease: may be NULL. */
+static inline bool draft_is_kept(const struct lease *lease)
+{
+    return lease != NULL && lease->draft_state != DRAFT_NONE && lease->use == LEASE_UNPINNED;
+}
+
+/* Apply an owner's successful truncation or write.  Truncation to 0 also starts a draft. */
+void draft_truncate(struct lease *lease, uint64_t size);
+void draft_write(struct lease *lease, struct bytes data, uint64_t offset, bool is_append);
+
+#endif
