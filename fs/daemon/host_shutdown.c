@@ -6,7 +6,6 @@
 
 #include <poll.h>
 #include <signal.h>
-#include <stdlib.h>
 
 #define POLL_MS 50u
 #define KILL_MS 3000u /* The time for a job to exit after SIGKILL. */
@@ -56,33 +55,14 @@ static bool stop_jobs(const struct host_shutdown *s)
            (is_held && poll(&(struct pollfd){.fd = fs->fuse_fd}, 1, 0) == 0);
 }
 
-static void kill_children(uint32_t pid, uint32_t uid)
-{
-    struct id_list children = {0};
-    (void)process_list_children(pid, SIZE_MAX, &children);
-    for (size_t i = 0; i < children.n; i++)
-        (void)process_signal(process_seen_now(children.ids[i]), uid, SIGKILL);
-    free(children.ids);
-}
-
-/* `holdfast run` forwards SIGTERM, and must survive to release its locks and record the result.  Its
- * child is the parent of the command and of the job's orphans, so repeated calls kill the whole job. */
-static void signal_run(void *arg, uint32_t pid, uint32_t uid)
+static void stop_run(void *arg, uint32_t pid, uint32_t uid)
 {
     struct host_shutdown *s = arg;
-    struct job_journal *journal = s->fs->stopping.journal;
     struct process_id run = process_of_thread(s->fs->processes, pid);
-    struct id_list children = {0};
-    if (run.pid != 0 && stopping_deadline_boot_ns(&s->fs->stopping) != 0 &&
-        !journal_has_signaled(journal, run) && process_signal(run, uid, SIGTERM) == 0) {
+    if (stopping_terminate_run(&s->fs->stopping, run, uid, s->plan))
         LOG_WARN(MESSAGE(s, "ending a client of the mount's socket"), "pid=%u", pid);
-        journal_receipt(journal, run, 0, s->plan.event_boot_ns)->until_boot_ns = STOP_NEVER;
-    }
     if (pid != 0 && clock_boot_ns(clock_system()) >= s->plan.kill_boot_ns)
-        (void)process_list_children(pid, SIZE_MAX, &children);
-    for (size_t i = 0; i < children.n; i++)
-        kill_children(children.ids[i], uid);
-    free(children.ids);
+        stopping_kill_run_job(pid, uid);
 }
 
 static void on_timer(uv_timer_t *timer)
@@ -91,7 +71,7 @@ static void on_timer(uv_timer_t *timer)
     uint64_t begin_ms = uv_now(timer->loop);
     s->has_survivors = !s->fs->closed && stop_jobs(s);
     bool has_runs = !s->fs->closed && s->fs->ending == LOSS_SHUTDOWN &&
-                    proxy_each_session(s->proxy, signal_run, s);
+                    proxy_each_session(s->proxy, stop_run, s);
     if ((s->has_survivors || has_runs) &&
         clock_boot_ns(clock_system()) < s->plan.kill_boot_ns + KILL_MS * NS_PER_MS) {
         /* A job needs the mount's replies to exit, so the passes may use only half of the time. */

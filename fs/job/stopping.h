@@ -1,7 +1,7 @@
 /* The jobs that a mount is stopping.  A loss, a shutdown and the end of the mount all use this module,
  * in the daemon and in the supervisor.  No other code signals a job.
  *
- * stopping_add() queues the search for a lock's job (fs/sys/job.h).  Jobs that have a common member
+ * stopping_add() queues the search for a lock's job (fs/job/membership.h).  Jobs that have a common member
  * become one.  stopping_step() does one turn's work, and moves each member through these states:
  *
  * | state   | meaning                            | event: next state                              |
@@ -19,8 +19,8 @@
 #define HOLDFAST_FS_JOB_STOPPING_H
 
 #include "fs/job/journal.h"
+#include "fs/job/membership.h"
 #include "fs/saved/saved.h"
-#include "fs/sys/job.h"
 
 /* Part of each lock owner and lease.  Initially zero. */
 struct job_mark {
@@ -83,6 +83,15 @@ void stopping_await_unknown(struct stopping *s, uint32_t job, uint64_t until_boo
 
 /* Send SIGCONT or SIGKILL to the frozen jobs. */
 void stopping_thaw(struct stopping *s, int number);
+
+/* Send SIGTERM to a `holdfast run` once, after the searches.  Return: true if this call has sent it. */
+bool stopping_terminate_run(struct stopping *s,
+                            struct process_id run,
+                            uint32_t uid,
+                            struct stop_plan plan);
+
+/* Kill the topmost processes of the job of a `holdfast run`.  Repeat until that has exited. */
+void stopping_kill_run_job(uint32_t pid, uint32_t uid);
 
 /* Do a few milliseconds of work.  Return: when to call again; 0 if more is due now; or STOP_NEVER. */
 uint64_t stopping_step(struct stopping *s);

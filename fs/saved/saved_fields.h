@@ -2,11 +2,9 @@
 #ifndef HOLDFAST_FS_SAVED_SAVED_FIELDS_H
 #define HOLDFAST_FS_SAVED_SAVED_FIELDS_H
 
-#include "fs/sys/open_trace.h"
 #include "fs/sys/process.h"
 #include "raftstore/base/buf.h"
 
-#include "saved.pb-c.h"
 #include "saved_locks.pb-c.h"
 
 /* Storage for the `successor_pids` and `successor_starts` fields of a record. */
@@ -65,33 +63,6 @@ static inline struct job_origin saved_job_origin(const Saved__Origin *o)
 {
     return o != NULL ? (struct job_origin){o->ticks, o->last_pid, o->session}
                      : (struct job_origin){0};
-}
-
-/* `t` may be NULL. */
-static inline void saved_trace_fill(Saved__Handle *m, const struct open_trace *t)
-{
-    if (t == NULL)
-        return;
-    m->trace_node = t->node;
-    m->opener = t->opener;
-    m->opened_ticks = t->opened.ticks;
-    m->opened_last_pid = t->opened.last_pid;
-    m->closers = t->closers.ids;
-    m->n_closers = t->closers.n;
-}
-
-static inline void
-saved_trace_restore(struct open_traces *all, const Saved__Handle *m, const struct id_list *heirs)
-{
-    struct open_trace t = {.handle = m->number,
-                           .ino = m->opened_ino,
-                           .node = m->trace_node,
-                           .opener = m->opener,
-                           .opened = {.ticks = m->opened_ticks, .last_pid = m->opened_last_pid},
-                           .heirs = heirs,
-                           .closers = {.ids = m->closers, .n = m->n_closers}};
-    if (t.node != 0)
-        open_trace_add(all, &t);
 }
 
 #endif

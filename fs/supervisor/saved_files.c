@@ -1,7 +1,7 @@
 #include "fs/supervisor/saved_files.h"
 
 #include "fs/inode/inode.h"
-#include "fs/saved/saved_fields.h"
+#include "fs/job/saved_trace.h"
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"

@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_FS_SUPERVISOR_SAVED_FILES_H
 #define HOLDFAST_FS_SUPERVISOR_SAVED_FILES_H
 
-#include "fs/sys/job.h"
+#include "fs/job/membership.h"
 #include "raftstore/base/records.h"
 
 #include <uthash.h>

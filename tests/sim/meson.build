@@ -13,8 +13,8 @@ sim_exe = executable(
   fs_pure_sources,
   fs_logic_sources,
   files(
-    '../../fs/sys/job.c',
-    '../../fs/sys/open_trace.c',
+    '../../fs/job/membership.c',
+    '../../fs/job/open_trace.c',
     '../../raftstore/base/records.c',
     '../model/fairness/oracle.c',
     'alarm.c',

@@ -4,7 +4,7 @@
  * receive no signals, and count as killed when they exit. */
 #include "tests/sim/jobs/task.h"
 
-#include "fs/sys/descriptors.h"
+#include "fs/job/descriptors.h"
 #include "raftstore/base/proc.h"
 
 #include <assert.h>
@@ -121,7 +121,7 @@ int process_signal(struct process_id id, uint32_t uid, int number)
     return 0;
 }
 
-/* ---- fs/sys/descriptors.h ---------------------------------------------------------------- */
+/* ---- fs/job/descriptors.h ---------------------------------------------------------------- */
 
 /* Return the handle through which a process has the file open, or 0. */
 static uint64_t find_handle(const struct descriptors *d, const struct file_identity *file)

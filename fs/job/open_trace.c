@@ -1,4 +1,4 @@
-#include "fs/sys/open_trace.h"
+#include "fs/job/open_trace.h"
 
 #include "raftstore/base/buf.h"
 

@@ -3,8 +3,8 @@
  * released descriptors have in common.
  *
  * Only a mount with `lost=` keeps traces.  Without a trace, any descriptor of the file counts. */
-#ifndef HOLDFAST_FS_SYS_OPEN_TRACE_H
-#define HOLDFAST_FS_SYS_OPEN_TRACE_H
+#ifndef HOLDFAST_FS_JOB_OPEN_TRACE_H
+#define HOLDFAST_FS_JOB_OPEN_TRACE_H
 
 #include "fs/sys/process.h"
 #include "raftstore/base/process_tree.h"
@@ -17,7 +17,7 @@ struct open_trace {
     uint64_t node;   /* Among the traces of `ino`, equal for the opens of one kernel inode. */
     uint32_t opener; /* A PID, or 0. */
     struct job_origin opened;
-    const struct id_list *heirs; /* See fs/sys/job.h.  Must outlive the trace. */
+    const struct id_list *heirs; /* See fs/job/membership.h.  Must outlive the trace. */
     struct id_list closers;      /* The processes that have closed a copy, and may have another. */
 
     /* Private. */

@@ -9,11 +9,11 @@
  * children.  The mount then records them as heirs, so every process that has inherited the descriptor
  * descends from the holder or from an heir.  Only a process that has had threads can lose its children
  * before that.  They are out of reach, because nothing proves that they share the locked descriptor. */
-#ifndef HOLDFAST_FS_SYS_JOB_H
-#define HOLDFAST_FS_SYS_JOB_H
+#ifndef HOLDFAST_FS_JOB_MEMBERSHIP_H
+#define HOLDFAST_FS_JOB_MEMBERSHIP_H
 
-#include "fs/sys/descriptors.h"
-#include "fs/sys/open_trace.h"
+#include "fs/job/descriptors.h"
+#include "fs/job/open_trace.h"
 #include "fs/sys/process.h"
 
 #define JOB_FEW_THREADS                                                                            \

@@ -1,4 +1,4 @@
-#include "fs/sys/descriptors.h"
+#include "fs/job/descriptors.h"
 
 #include "fs/sys/open_files.h"
 #include "raftstore/base/buf.h"

@@ -1,4 +1,4 @@
-#include "fs/sys/job.h"
+#include "fs/job/membership.h"
 
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"

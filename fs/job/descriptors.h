@@ -2,8 +2,8 @@
  *
  * The mount receives no request.  Some kernels lock the links in /proc/PID/fd during an exec, which
  * may itself wait for the mount, so this module reads /proc/PID/fdinfo instead. */
-#ifndef HOLDFAST_FS_SYS_DESCRIPTORS_H
-#define HOLDFAST_FS_SYS_DESCRIPTORS_H
+#ifndef HOLDFAST_FS_JOB_DESCRIPTORS_H
+#define HOLDFAST_FS_JOB_DESCRIPTORS_H
 
 #include "raftstore/base/process_tree.h"
 
