@@ -12,13 +12,46 @@
 #include <assert.h>
 #include <stdlib.h>
 
-static bool link_grantable(const struct lock_table *t, const struct link *l)
+/* One pass over the queues of a lock.  It collects the waiters that it leaves queued and that do not
+ * yield, so that each later waiter need not walk past the yielding ones again. */
+struct queue_pass {
+    uint64_t start, end; /* The changed range. */
+    const struct link *current;
+    const struct link **ahead;
+    size_t n_ahead, ahead_alloc;
+    uint64_t n_hold_ends; /* `ahead` is complete while the table has the same count. */
+};
+
+static void leave_queued(struct queue_pass *pass, const struct link *l)
+{
+    if (waiter_yields(l->waiter))
+        return;
+    ARRAY_RESERVE(pass->ahead, pass->n_ahead, pass->ahead_alloc);
+    pass->ahead[pass->n_ahead++] = l;
+}
+
+/* Does a conflicting waiter precede this one?  `pass` may be NULL, here and below. */
+static bool
+has_waiter_ahead(const struct lock_table *t, const struct link *l, const struct queue_pass *pass)
+{
+    struct claim c = waiter_claim(l->waiter);
+    if (pass == NULL || pass->current != l || pass->n_hold_ends != t->n_hold_ends)
+        return node_waiters_conflict(l->node, &c, l->waiter->flags, l);
+    for (size_t i = 0; i < pass->n_ahead; i++) {
+        if (waiter_is_ahead(pass->ahead[i], &c, l->waiter->flags))
+            return true;
+    }
+    return false;
+}
+
+static bool
+link_grantable(const struct lock_table *t, const struct link *l, const struct queue_pass *pass)
 {
     const struct waiter *w = l->waiter;
     const struct path_node *n = l->node;
     struct claim c = waiter_claim(w);
     if (n->contention->delay_until_ns != 0 || node_holds_conflict(n, &c) ||
-        node_waiters_conflict(n, &c, w->flags, l))
+        has_waiter_ahead(t, l, pass))
         return false;
     if (t->n_tree_locks == 0 && node_linked_file(t, n) == NULL)
         return true;
@@ -35,7 +68,8 @@ unsigned waiter_paths_needed(const struct waiter *w)
 
 /* Return a bit mask of the first grantable paths, as many as the waiter needs, or 0 if there are
  * too few. */
-static uint64_t grantable_paths(const struct lock_table *t, const struct waiter *w)
+static uint64_t
+grantable_paths(const struct lock_table *t, const struct waiter *w, const struct queue_pass *pass)
 {
     struct claim c = waiter_claim(w);
     unsigned n_missing = waiter_paths_needed(w), n_unheld = 0;
@@ -46,7 +80,7 @@ static uint64_t grantable_paths(const struct lock_table *t, const struct waiter 
         return 0;
     uint64_t paths = 0;
     for (unsigned i = 0; n_missing > 0 && i + n_missing <= w->n_paths; i++) {
-        if (link_grantable(t, &w->links[i])) {
+        if (link_grantable(t, &w->links[i], pass)) {
             paths |= UINT64_C(1) << i;
             n_missing--;
         }
@@ -56,7 +90,7 @@ static uint64_t grantable_paths(const struct lock_table *t, const struct waiter 
 
 bool waiter_grantable(const struct lock_table *t, const struct waiter *w)
 {
-    return grantable_paths(t, w) != 0;
+    return grantable_paths(t, w, NULL) != 0;
 }
 
 /* Return the hold that a queued CONVERT upgrades. */
@@ -173,7 +207,7 @@ static bool take_turn(struct lock_table *t, struct waiter *w)
     uint64_t chosen = UINT64_MAX;
     enum lock_code code = LOCK_OK;
     if ((w->flags & WAITER_F_ANY) != 0)
-        code = pool_choose(&r, locks, grantable_paths(t, w), &chosen);
+        code = pool_choose(&r, locks, grantable_paths(t, w, NULL), &chosen);
     if (has_incompatible_lease(w) || path_was_created(w))
         code = LOCK_EXISTS;
     for (unsigned i = 0; i < w->n_paths; i++) {
@@ -192,26 +226,33 @@ void settle_waiter(struct lock_table *t, struct waiter *w)
     (void)take_turn(t, w); /* Granted or refused, the waiter is gone. */
 }
 
-/* Grant the waiters of one queue that a change in start..end has unblocked.
+/* Grant the waiters of one queue that the change has unblocked.
  * Return: false if the scan must restart, because a waiter was refused or a grant released a range
  * (a POSIX lock replaces its owner's holds). */
 static bool
-scan_list(struct lock_table *t, struct contention *c, bool front, uint64_t start, uint64_t end)
+scan_list(struct lock_table *t, struct contention *c, bool front, struct queue_pass *pass)
 {
+    uint64_t start = pass->start, end = pass->end;
     struct link *l, *next;
     TAILQ_FOREACH_SAFE(l, front ? &c->front : &c->queue, entry, next) {
         struct waiter *w = l->waiter;
-        if (w->start > end || w->end < start)
+        if (w->start > end || w->end < start) {
+            leave_queued(pass, l);
             continue;
+        }
+        pass->current = l;
         waiter_recheck_yield(t, w);
         bool covers = w->exclusive && w->start <= start && w->end >= end && !waiter_yields(w);
         /* For a waiter that needs any one of several locks, check only this lock. The others are
          * scanned when they change. */
-        if (waiter_paths_needed(w) == 1 ? link_grantable(t, l) : waiter_grantable(t, w)) {
+        if (waiter_paths_needed(w) == 1 ? link_grantable(t, l, pass)
+                                        : grantable_paths(t, w, pass) != 0) {
             covers = covers && w->limit == 0; /* A semaphore may have more free slots. */
             uint64_t n_changes = t->n_changes;
             if (!take_turn(t, w) || t->n_changes != n_changes)
                 return false;
+        } else {
+            leave_queued(pass, l);
         }
         if (covers && !front && c->n_known == 0)
             break;
@@ -224,15 +265,17 @@ static void scan(struct lock_table *t, struct path_node *n)
     struct contention *c = n->contention;
     assert(n->touched);
     while (c->dirty_start <= c->dirty_end) {
-        uint64_t start = c->dirty_start, end = c->dirty_end;
+        struct queue_pass pass = {
+            .start = c->dirty_start, .end = c->dirty_end, .n_hold_ends = t->n_hold_ends};
         c->dirty_start = 1; /* dirty_start > dirty_end means that no byte range has changed. */
         c->dirty_end = 0;
         if (c->delay_until_ns != 0 || c->n_links == 0)
             return; /* If a lock-delay is running, the waiters are scanned again when it expires. */
-        if (!scan_list(t, c, true, start, end) || !scan_list(t, c, false, start, end))
+        if (!scan_list(t, c, true, &pass) || !scan_list(t, c, false, &pass))
             /* Scan the queues again from the start, for this range and any that changed
              * meanwhile. */
-            node_touch(t, n, start, end);
+            node_touch(t, n, pass.start, pass.end);
+        free(pass.ahead);
     }
 }
 

@@ -203,6 +203,7 @@ void hold_unlink(struct lock_table *t, struct hold *h)
     if (hold_session(h) != NULL)
         session_list_remove(hold_session(h), h);
     tokens_remove(&t->tokens, h);
+    t->n_hold_ends++;
     node_list_remove(n, h);
     contention_remove_hold(n, h);
     t->n_holds--;

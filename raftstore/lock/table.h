@@ -570,7 +570,8 @@ struct lock_table {
     size_t hold_records_alloc;
     uint64_t waited_ns; /* While a waiter is being granted: how long it has waited. */
     struct arena_chunk *arena;
-    uint64_t n_changes; /* Counts changes that could unblock a waiter. */
+    uint64_t n_changes;   /* Counts changes that could unblock a waiter. */
+    uint64_t n_hold_ends; /* Counts removed holds, each of which can end a yield. */
     /* Locks that the current command changed, in the order of their first change. */
     struct path_node **touched;
     size_t n_touched;

@@ -1,4 +1,4 @@
-/* The cost of tree locks, directory renames and fences does not grow with the number of entries.
+/* The cost of tree locks, renames, fences and grants does not grow with the number of entries.
  *
  *     test_lock_cost [ENTRIES]
  *
@@ -242,6 +242,38 @@ static void test_cost_does_not_grow(void **state)
     assert_true(large_ns <= RATIO_MAX * small_ns);
 }
 
+/* Queue writers and readers in turns behind one reader, and let the writers yield.
+ * Return: the CPU time of the grants, for each waiter. */
+static uint64_t overtaking_cost_ns(unsigned n_waiters)
+{
+    struct fixture f = fill(&(struct scenario){.directory = "d"}, 0);
+    for (unsigned i = 0; i <= n_waiters; i++) {
+        char owner[16];
+        (void)snprintf(owner, sizeof owner, "%u", i);
+        struct lock_command c = command(LOCK_OP_ACQUIRE, "lock", 0);
+        c.owner = bytes_str(owner);
+        c.mode = i % 2 == 0 ? LOCK_SHARED : LOCK_EXCLUSIVE;
+        c.wait_ms = LOCK_WAIT_FOREVER;
+        (void)submit(&f, c, i == 0 ? LOCK_OK : LOCK_QUEUED);
+    }
+    uint64_t began_ns = cpu_ns();
+    for (unsigned second = 0; second < 4; second++) {
+        f.now_ns += 1000 * NS_PER_MS;
+        (void)submit(&f, (struct lock_command){.op = LOCK_OP_TICK}, LOCK_OK);
+    }
+    uint64_t ns = cpu_ns() - began_ns;
+    assert_int_equal(lock_lookup(f.table, bytes_str("lock")).n_waiters, n_waiters / 2);
+    lock_table_free(f.table);
+    return ns / n_waiters;
+}
+
+static void test_readers_pass_yielding_writers_in_linear_time(void **state)
+{
+    (void)state;
+    uint64_t small_ns = overtaking_cost_ns(BASELINE_ENTRIES), large_ns = overtaking_cost_ns(16000);
+    assert_in_range(large_ns, 0, RATIO_MAX * small_ns);
+}
+
 int main(int argc, char **argv)
 {
     static struct scenario scenarios[] = {
@@ -258,12 +290,13 @@ int main(int argc, char **argv)
         {"a rename skips links", "d", add_links, false, rename_twice},
         {"a rename skips subdirectories", "d", add_directory, false, rename_twice},
     };
-    struct CMUnitTest tests[sizeof scenarios / sizeof *scenarios];
+    struct CMUnitTest tests[1 + sizeof scenarios / sizeof *scenarios] = {
+        cmocka_unit_test(test_readers_pass_yielding_writers_in_linear_time)};
     if (argc > 1)
         n_entries = (unsigned)strtoul(argv[1], NULL, 10);
-    for (size_t i = 0; i < sizeof tests / sizeof *tests; i++)
-        tests[i] = (struct CMUnitTest){.name = scenarios[i].name,
-                                       .test_func = test_cost_does_not_grow,
-                                       .initial_state = &scenarios[i]};
+    for (size_t i = 0; i < sizeof scenarios / sizeof *scenarios; i++)
+        tests[1 + i] = (struct CMUnitTest){.name = scenarios[i].name,
+                                           .test_func = test_cost_does_not_grow,
+                                           .initial_state = &scenarios[i]};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
