@@ -11,6 +11,25 @@
 
 #define SEARCH_MAX 16u /* Limits a search of ended leases: each may cost a read of /proc. */
 
+#define STATE(name) (1u << LEASE_##name)
+
+/* The states that may follow each state.  A refused release makes a lease live again. */
+static const unsigned next_states[] = {
+    [LEASE_LIVE] = STATE(RELEASING) | STATE(ENDED),
+    [LEASE_RELEASING] = STATE(LIVE) | STATE(ENDED),
+    [LEASE_ENDED] = 0,
+};
+
+static void set_state(struct lease *h, enum lease_state state)
+{
+    assert((next_states[h->state] & 1u << state) != 0);
+    assert(!h->remembered);
+    assert(h->state != LEASE_LIVE || h->table->n_live > 0);
+    h->table->n_live -= h->state == LEASE_LIVE;
+    h->table->n_live += state == LEASE_LIVE;
+    h->state = state;
+}
+
 static void on_process_exit(struct process_watch *w)
 {
     while (!LIST_EMPTY(&w->helped))
@@ -173,7 +192,7 @@ void lease_set_lock_delay(struct lease *h, uint64_t lock_delay_ms)
     on_change(h);
 }
 
-/* Create a lease and add it to the table.  The caller receives one reference. */
+/* Create a live lease and add it to the table.  The caller receives one reference. */
 static struct lease *lease_new(struct lease_table *t, const char *path, uint64_t token)
 {
     struct lease *h = xcalloc(1, sizeof *h);
@@ -181,6 +200,7 @@ static struct lease *lease_new(struct lease_table *t, const char *path, uint64_t
     h->table = t;
     h->at = path_get(t, path);
     h->n_refs = 1;
+    t->n_live++;
     TAILQ_INIT(&h->lock_waiters);
     HASH_ADD(hh, t->by_token, token, sizeof h->token, h);
     TAILQ_INSERT_TAIL(&h->at->leases, h, in_path);
@@ -211,10 +231,9 @@ struct lease *leases_add(struct lease_table *t,
     if (h->n_successors > 0)
         h->successors = xmemdup(lineage->ids, h->n_successors * sizeof h->successors[0]);
     if (t->closed) {
-        h->state = LEASE_ENDED;
+        set_state(h, LEASE_ENDED);
         return h;
     }
-    t->n_live++;
     lease_job_begin(h);
     if (t->keep_all)
         auto_renew_start(h);
@@ -233,8 +252,8 @@ struct lease *leases_add_again(struct lease_table *t,
     if (leases_find(t, token) != NULL)
         return NULL;
     struct lease *h = lease_new(t, path, token);
-    h->state = state;
-    t->n_live += state == LEASE_LIVE;
+    if (state != LEASE_LIVE)
+        set_state(h, state);
     if (deadline == NULL)
         return h;
     h->deadline = client_lease_new(t->client, bytes_str(path), token, deadline->ttl_ms,
@@ -431,10 +450,8 @@ void leases_releasing(struct lease *h, bool for_request)
 {
     if (h->state != LEASE_LIVE)
         return;
-    assert(h->table->n_live > 0);
-    h->state = LEASE_RELEASING;
+    set_state(h, LEASE_RELEASING);
     h->for_request = for_request;
-    h->table->n_live--;
     lease_changed(h);
 }
 
@@ -465,10 +482,8 @@ void leases_not_released(struct lease *h)
     lease_changed(h);
     if (h->state != LEASE_RELEASING)
         return;
-    assert(!h->remembered);
-    h->state = LEASE_LIVE; /* The deadline timer still ends the lease on expiry. */
+    set_state(h, LEASE_LIVE); /* The deadline timer still ends the lease on expiry. */
     h->is_reported = h->is_reported && h->is_gone; /* A later loss needs its own report. */
-    h->table->n_live++;
     if (h->is_gone)
         lease_end(h, loss_cause(LOSS_UNKNOWN));
     else if (h->table->on_not_released != NULL)
@@ -511,10 +526,7 @@ void lease_end(struct lease *h, struct loss_cause why)
 {
     if (h->state == LEASE_ENDED)
         return;
-    assert(!h->remembered);
-    assert(h->state != LEASE_LIVE || h->table->n_live > 0);
-    h->table->n_live -= h->state == LEASE_LIVE;
-    h->state = LEASE_ENDED;
+    set_state(h, LEASE_ENDED);
     h->for_request = false;
     if (why.reason != LOSS_NONE || h->is_taken)
         lease_report(h, h->is_taken ? loss_cause(LOSS_RELEASED) : why);
@@ -533,9 +545,9 @@ void lease_end(struct lease *h, struct loss_cause why)
 void lease_report(struct lease *h, struct loss_cause cause)
 {
     bool ends_grace = cause.reason == LOSS_UNCONFIRMED && h->grace_ms != 0;
+    bool is_known = h->is_reported || h->lost;
     assert(cause.reason != LOSS_NONE);
-    if ((!(h->is_reported || h->lost) || ends_grace) && !h->table->closed &&
-        h->table->on_lost != NULL)
+    if ((!is_known || ends_grace) && !h->table->closed && h->table->on_lost != NULL)
         h->table->on_lost(h->table->arg, h, cause);
     h->is_reported = true;
 }

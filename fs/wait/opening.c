@@ -2,6 +2,7 @@
  *
  * | state       | meaning                            | event: next state                            |
  * |-------------|------------------------------------|----------------------------------------------|
+ * | ARRIVED     | Nothing has been checked.          | cached access: LOCKING; otherwise QUERYING   |
  * | QUERYING    | The cluster must show DIR or NAME. | access is allowed: LOCKING                   |
  * | LOCKING     | The flock code has the request.    | grant: freed; deadline: LOCKING, as LOCK_NB  |
  * | REFUSED     | NAME is not what was expected.     | timer: QUERYING, without the handle          |
@@ -28,6 +29,7 @@
 #include "fs/sys/open_files.h"
 #include "raftstore/base/log.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/file.h>
@@ -38,7 +40,22 @@
 #define WALK_MS_MAX     1000u
 #define CONNECT_POLL_MS 20u
 
-enum opening_state { QUERYING, LOCKING, REFUSED, INTERRUPTED, FAILED, RESTORED };
+enum opening_state { ARRIVED, QUERYING, LOCKING, REFUSED, INTERRUPTED, FAILED, RESTORED, FREED };
+
+#define STATE(name)        (1u << (name))
+#define AFTER_ACCESS_CHECK (STATE(QUERYING) | STATE(LOCKING) | STATE(FAILED))
+
+/* The states that may follow each state.  An opening can be freed in any state. */
+static const unsigned next_states[] = {
+    [ARRIVED] = AFTER_ACCESS_CHECK | STATE(RESTORED),
+    [QUERYING] = AFTER_ACCESS_CHECK | STATE(INTERRUPTED),
+    [LOCKING] = STATE(LOCKING) | STATE(REFUSED) | STATE(INTERRUPTED) | STATE(FAILED),
+    [REFUSED] = STATE(QUERYING),
+    [INTERRUPTED] = AFTER_ACCESS_CHECK,
+    [FAILED] = 0,
+    [RESTORED] = STATE(LOCKING),
+    [FREED] = 0,
+};
 
 struct opening {
     struct fs *fs;
@@ -85,6 +102,9 @@ static struct opening *opening_new(struct fs *fs, struct inode *directory, char 
 static void enter(struct opening *o, enum opening_state state, uint64_t due_boot_ns)
 {
     struct wait_state *w = o->fs->wait;
+    assert(state == FREED || (next_states[o->state] & STATE(state)) != 0);
+    assert(state != LOCKING || o->handle != NULL);
+    assert(state != QUERYING || o->handle == NULL);
     if (o->state == INTERRUPTED)
         HASH_DEL(w->interrupted, o);
     if (o->state == RESTORED)
@@ -114,7 +134,7 @@ static void drop_handle(struct opening *o)
 
 static void opening_free(struct opening *o)
 {
-    enter(o, FAILED, 0);
+    enter(o, FREED, 0);
     drop_handle(o);
     LIST_REMOVE(o, link);
     inode_unref(&o->fs->inodes, o->directory);
@@ -339,8 +359,9 @@ static void check_access(struct opening *o)
     struct fuse_request walker = {.fs = fs, .caller = o->caller};
     bool is_fresh = o->caller.uid == 0 || attr_directory_fresh_s(fs, o->directory) > 0;
     dir_refresh_on_use(fs->dir_refresh, o->directory, true);
-    if (is_fresh && timed_out_walk_state(&walker) == WALK_CURRENT && o->n_refusals == 0 &&
-        fs->had_session && client_in_touch(fs->client))
+    bool is_cached = is_fresh && timed_out_walk_state(&walker) == WALK_CURRENT;
+    bool is_connected = fs->had_session && client_in_touch(fs->client);
+    if (is_cached && is_connected && o->n_refusals == 0)
         check_directory(o);
     else
         query(o, target_of_inode(o->directory), on_directory);
@@ -370,6 +391,22 @@ static uint64_t walk_ms(const struct fs *fs, const char *path)
     return MIN(ms, WALK_MS_MAX);
 }
 
+static bool is_same_user(const struct fuse_ctx *a, const struct fuse_ctx *b)
+{
+    return a->uid == b->uid && a->gid == b->gid;
+}
+
+static bool wants_same_lock(const struct opening *o,
+                            const struct inode *directory,
+                            const char *path,
+                            struct wait_spec spec)
+{
+    struct wait_spec own = o->wait.spec;
+    if (o->directory != directory || strcmp(o->path, path) != 0)
+        return false;
+    return own.ms == spec.ms && own.limit == spec.limit && own.is_shared == spec.is_shared;
+}
+
 /* Return the opening of the call that this one repeats after EINTR, or a new one.  No program has a
  * descriptor of the former, so it passes on only a place in the queue and a deadline. */
 static int opening_for(fuse_req_t req, const struct wait_node *node, struct opening **ret)
@@ -386,9 +423,8 @@ static int opening_for(fuse_req_t req, const struct wait_node *node, struct open
     if (r < 0)
         return -r;
     HASH_FIND(hh, fs->wait->interrupted, &caller->pid, sizeof caller->pid, o);
-    if (o != NULL && o->caller.uid == caller->uid && o->caller.gid == caller->gid &&
-        o->directory == directory && strcmp(o->path, path) == 0 && o->wait.spec.ms == spec.ms &&
-        o->wait.spec.limit == spec.limit && o->wait.spec.is_shared == spec.is_shared) {
+    if (o != NULL && is_same_user(&o->caller, caller) &&
+        wants_same_lock(o, directory, path, spec)) {
         free(path);
     } else {
         if (o != NULL) /* The thread must not queue behind its own abandoned call. */
