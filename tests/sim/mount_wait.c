@@ -30,7 +30,7 @@ static bool has_waited(const struct process *p, uint64_t ms)
 static bool had_fault(const struct process *p)
 {
     const struct mount *m = p->mount;
-    return outage_is_fault(m->site.world, m->site.number, p->call.outage_ms) ||
+    return outage_is_fault(m->site.world, p->call.outage_ms) ||
            mount_incidents(m).n_busy != p->opened.n_busy;
 }
 

@@ -108,10 +108,9 @@ uint64_t outage_delay_ms(const struct world *w, unsigned client)
     return (ns + ns / 256) / MS + 1; /* The client's clock can be fast. */
 }
 
-bool outage_is_fault(const struct world *w, unsigned client, uint64_t delay_ms)
+bool outage_is_fault(const struct world *w, uint64_t delay_ms)
 {
-    return delay_ms * MS > REQUEST_NS + 2 * SAMPLE_NS || count_faults(w) != w->service.n_faults ||
-           w->now_ns < w->clients[client].contact.since_ns + RECOVERY_NS;
+    return delay_ms * MS > REQUEST_NS + 2 * SAMPLE_NS || count_faults(w) != w->service.n_faults;
 }
 
 void outage_check_session_loss(struct world *w, unsigned client, uint64_t ttl_ms)

@@ -16,7 +16,7 @@ bool outage_may_expire(const struct world *w, unsigned client, uint64_t ttl_ms);
 uint64_t outage_delay_ms(const struct world *w, unsigned client);
 /* Return true if a result of outage_delay_ms() exceeds that of a healthy cluster, or if a fault
  * is too recent to show in it. */
-bool outage_is_fault(const struct world *w, unsigned client, uint64_t delay_ms);
+bool outage_is_fault(const struct world *w, uint64_t delay_ms);
 /* Fail the run unless faults explain why the client has no valid session now. */
 void outage_check_session_loss(struct world *w, unsigned client, uint64_t ttl_ms);
 
