@@ -7,7 +7,7 @@ import signal
 import subprocess
 import sys
 
-from case_run import SECONDS, flock_free, realtime, state, try_all
+from case_run import SECONDS, flock_free, state, try_all
 from cluster import boot_ns, check, equal, run_case, wait_for
 from grace_periods import STUBBORN, check_order, full_pipe, taker
 
@@ -24,7 +24,6 @@ def descendants_are_killed_before_the_next_grant(bench):
                         sys.executable, "-c", STUBBORN, alive, host="cut-off",
                         stderr=pipe[1] if name == "full-stderr" else subprocess.PIPE)
         p.command = int(p.stdout.readline())
-        realtime(p.pid, p.command)
         runs[name] = p, alive, taker(bench, name)
     bench.relay.cut("cut-off")
     for name, run in runs.items():
@@ -85,7 +84,6 @@ def break_kills_the_command(bench):
 def grace_starts_at_the_deadline(bench):
     """The grace period starts at the deadline, not when a stopped run continues."""
     p = bench.listener("--ttl", "1s", "--grace", "4s", bench.a.path("stopped"))
-    realtime(p.pid, p.command)
     other = taker(bench, "stopped")
     p.send_signal(signal.SIGSTOP)
     other.communicate(timeout=SECONDS)

@@ -132,8 +132,6 @@ def job_never_works_beside_the_next_holder(row, target, event, cgroup=None, opti
         # On an overloaded machine, a run with this short TTL can lose its lock before the event.
         if cell.worker is None:
             return None if cell.status == 79 else f"the job did not start: {cell.status}"
-        with contextlib.suppress(FileNotFoundError):
-            realtime(*(pid for pid, status in cell.processes().items() if status["Name"] == "run-guard"))
         helpers = {status["Name"]: pid for pid, status in reversed(cell.processes().items())}
         taker = threading.Thread(target=take, daemon=True)
         taker.start()
