@@ -66,8 +66,9 @@ static bool is_elsewhere(const struct lock_request *r, uint64_t file_id)
     /* An inode that is bound under another name leaves its waiter in the list of the former name. */
     if (now.file_id == 0 || (l->file->file_id == 0 && l->handle->inode->file_id != 0))
         return lock_file_find(fs, &now) != l->file;
-    return (r->by_name || l->scope != SCOPE_FILE_OR_NAME) && !l->by_path &&
-           !cluster_lacks_ids(fs) && file_id != now.file_id;
+    if (l->by_path || cluster_lacks_ids(fs))
+        return false;
+    return (r->by_name || l->scope != SCOPE_FILE_OR_NAME) && file_id != now.file_id;
 }
 
 /* Return true if binding the inode to a renamed file would also affect another descriptor or
@@ -93,8 +94,8 @@ static bool may_have_moved(const struct lock_request *r, uint64_t file_id)
         return r->began_idle || r->by_name;
     if (handle_is_wait(r->handle))
         return r->has_waited && file_id != 0;
-    return r->began_idle && r->want.sleep && file_id != 0 &&
-           (r->handle->inode->file_id != 0 || is_shared(r));
+    bool may_have_followed_file = r->began_idle && r->want.sleep && file_id != 0;
+    return may_have_followed_file && (r->handle->inode->file_id != 0 || is_shared(r));
 }
 
 /* Return true if an open in a wait directory was bound to a file by an earlier grant, which ended
@@ -109,8 +110,10 @@ static bool is_bound_by_ended_grant(const struct lock_request *r, uint64_t token
  * It would leave again when the file is replaced, unlike a new grant of the file's only name. */
 static bool has_returned_with_file(const struct lock_request *r, const Hf__Node *node)
 {
-    return handle_is_wait(r->handle) && r->handle->inode->file_id == 0 && node->n_holds > 0 &&
-           node->holds[0]->follows && node->file != NULL && node->file->n_links == 1;
+    if (!handle_is_wait(r->handle) || r->handle->inode->file_id != 0)
+        return false;
+    bool follows_file = node->n_holds > 0 && node->holds[0]->follows;
+    return follows_file && node->file != NULL && node->file->n_links == 1;
 }
 
 /* ---- Withdrawal ---- */
@@ -171,9 +174,12 @@ static bool shows_grant(const Hf__Node *node, uint64_t token)
 static bool was_bound_in_queue(const struct lock_request *r)
 {
     const struct lock_owner *l = r->lock_owner;
-    return r->by_name && r->want.sleep && l->ranges.n == 0 && l->scope == SCOPE_FILE_OR_NAME &&
-           !l->by_path && !is_orphan(r) && is_alone(r) && !is_converting(r) &&
-           target_of_inode(r->handle->inode).file_id != 0;
+    bool waits_for_name =
+        r->by_name && r->want.sleep && l->scope == SCOPE_FILE_OR_NAME && !l->by_path;
+    if (!waits_for_name || is_orphan(r))
+        return false;
+    bool is_first_lock = l->ranges.n == 0 && is_alone(r) && !is_converting(r);
+    return is_first_lock && target_of_inode(r->handle->inode).file_id != 0;
 }
 
 /* Continue with the owner's holds on the descriptor's file, which `node` shows. */

@@ -178,9 +178,12 @@ static void lock(struct lock_request *r, struct lease *lease)
 static bool may_adopt(const struct lock_request *r)
 {
     const struct lock_owner *l = r->lock_owner;
-    return r->want.mode != RANGE_NONE && l->ranges.n == 0 && l->adopted == NULL && !l->lost &&
-           l->covered_by == NULL && l->covers == NULL && !flock_has_sent_command(l) &&
-           !is_converting(r) && !lock_request_was_begun(r) && !handle_is_wait(r->handle);
+    if (r->want.mode == RANGE_NONE || l->lost)
+        return false;
+    bool shares_hold = l->adopted != NULL || l->covered_by != NULL || l->covers != NULL;
+    if (l->ranges.n > 0 || shares_hold || flock_has_sent_command(l))
+        return false;
+    return !is_converting(r) && !lock_request_was_begun(r) && !handle_is_wait(r->handle);
 }
 
 static void on_target_shown(void *arg, const struct client_reply *reply)

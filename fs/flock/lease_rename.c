@@ -10,9 +10,11 @@
 /* The inode of another client's lease may stand for the vacated name, or a file there, by now. */
 void lease_move_inode(struct fs *fs, struct inode *inode, const char *path)
 {
-    if (inode != NULL &&
-        (inode->file_id == 0 || inode->is_leased || leases_find(&fs->leases, inode->id) != NULL) &&
-        !lock_owners_keep_inode(fs, inode, path))
+    if (inode == NULL)
+        return;
+    bool follows_lease =
+        inode->file_id == 0 || inode->is_leased || leases_find(&fs->leases, inode->id) != NULL;
+    if (follows_lease && !lock_owners_keep_inode(fs, inode, path))
         inode_moved(&fs->inodes, inode, path);
 }
 

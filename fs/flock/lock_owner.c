@@ -96,8 +96,9 @@ static struct lock_owner *lock_owner_find_fcntl(const struct handle *h, uint64_t
     LIST_FOREACH(l, &f->fcntl, in_fcntl) {
         bool is_lost = (l->lost && l->notice != NOTICE_NONE) ||
                        (lock_owner_locks_lease(l) && lease_is_over(l->adopted));
-        if (l->kernel_owner == kernel_owner && !l->is_closed &&
-            (lock_owner_has_used(l, h) || !(h->lost || is_lost)))
+        if (l->kernel_owner != kernel_owner || l->is_closed)
+            continue;
+        if (lock_owner_has_used(l, h) || !(h->lost || is_lost))
             return l;
     }
     return NULL;
@@ -262,14 +263,19 @@ bool lock_owner_move(struct lock_owner *l)
     return true;
 }
 
+/* Return true if the owner has a valid hold of its own on the whole file. */
+static bool can_cover(const struct lock_owner *l)
+{
+    return l->adopted == NULL && l->covered_by == NULL && byte_ranges_all(&l->ranges) && !l->lost;
+}
+
 struct lock_owner *lock_owner_find_covering(const struct handle *h,
                                             enum lock_owner_kind kind,
                                             struct process_id process)
 {
     struct lock_owner *l;
     LIST_FOREACH(l, &h->lock_owners, in_handle) {
-        if (l->kind != kind && l->adopted == NULL && l->covered_by == NULL &&
-            byte_ranges_all(&l->ranges) && !l->lost && process.pid != 0 &&
+        if (l->kind != kind && can_cover(l) && process.pid != 0 &&
             process_equal(l->process, process))
             return l;
     }
@@ -451,6 +457,12 @@ bool lock_owner_authorized(const struct lock_owner *l, uid_t uid, const struct l
                : successors_authorize(fs->processes, l->successors, l->n_successors, caller);
 }
 
+static bool has_locked_name(const struct lock_owner *l, const struct target *name)
+{
+    return l->scope != SCOPE_FILE && l->place != PLACE_MOVED &&
+           target_same_name(lock_owner_target(l), *name);
+}
+
 /* Prefer the lock of a name to that of a file.
  * @name: if not NULL, the owner must have locked this name. */
 static struct lock_owner *find_authorized(const struct lock_file *f,
@@ -460,10 +472,9 @@ static struct lock_owner *find_authorized(const struct lock_file *f,
 {
     struct lock_owner *of_file = NULL;
     FOREACH_OWNER(l, f) {
-        if (!lock_owner_holds(l) || (l->scope != SCOPE_FILE_OR_NAME && of_file != NULL) ||
-            (name != NULL && (l->scope == SCOPE_FILE || l->place == PLACE_MOVED ||
-                              !target_same_name(lock_owner_target(l), *name))) ||
-            !lock_owner_authorized(l, uid, caller))
+        if (!lock_owner_holds(l) || (l->scope != SCOPE_FILE_OR_NAME && of_file != NULL))
+            continue;
+        if ((name != NULL && !has_locked_name(l, name)) || !lock_owner_authorized(l, uid, caller))
             continue;
         if (l->scope == SCOPE_FILE_OR_NAME)
             return l;
@@ -655,13 +666,18 @@ bool lock_owners_keep_inode(const struct fs *fs, const struct inode *inode, cons
     return false;
 }
 
+static bool has_target(const struct lock_owner *l, const struct target *target)
+{
+    return l->parent_id == target->parent_id && l->file->file_id == target->file_id &&
+           strcmp(l->path, target->path) == 0;
+}
+
 void lock_owner_retarget(struct lock_owner *l, const struct handle *h)
 {
     struct target target = target_of_inode(h->inode);
     l->place = PLACE_SAME;
-    if (l->scope == h->referent.scope && l->parent_id == target.parent_id &&
-        l->granted_file_id == 0 && !l->by_path && l->file->file_id == target.file_id &&
-        strcmp(l->path, target.path) == 0)
+    if (l->scope == h->referent.scope && l->granted_file_id == 0 && !l->by_path &&
+        has_target(l, &target))
         return;
     l->granted_file_id = 0;
     l->by_path = false;

@@ -30,8 +30,9 @@ void name_lock_bind_ended_lease(struct fs *fs,
                                 uint64_t file_id,
                                 uint64_t index)
 {
-    if (inode->kind != INODE_HOLD || inode->file_id != 0 || file_id != inode->id ||
-        fs->options->files || cluster_lacks_preconditions(fs) || inode_outdates(inode, index))
+    if (inode->kind != INODE_HOLD || inode->file_id != 0 || file_id != inode->id)
+        return;
+    if (fs->options->files || cluster_lacks_preconditions(fs) || inode_outdates(inode, index))
         return;
     /* If this mount has the lease or locks its name, the grant binds the inode. */
     if (leases_find(&fs->leases, inode->id) != NULL || lock_owners_on_inode(fs, inode))
@@ -47,6 +48,12 @@ void name_lock_bind_inode(struct fs *fs, struct inode *inode, uint64_t file_id)
     bind_inode_to_file(fs, inode, file_id);
 }
 
+/* Return true if the inode has no file, and a response from log index `index` may give it one. */
+static bool is_bindable(const struct inode *i, uint64_t index)
+{
+    return i->file_id == 0 && !inode_outdates(i, index);
+}
+
 /* @is_lookup: the current reply describes the first inode of a name that is bound to the file. */
 static void bind_holders(
     struct fs *fs, const struct target *name, uint64_t file_id, uint64_t index, bool is_lookup)
@@ -54,8 +61,7 @@ static void bind_holders(
     const struct lock_owner *l;
     while (file_id != 0 && (l = active_owner(fs, name, false)) != NULL) {
         struct inode *i = l->handle->inode;
-        if (i->file_id != 0 || inode_outdates(i, index) || l->file->is_moving || l->lost ||
-            l->by_path)
+        if (!is_bindable(i, index) || l->file->is_moving || l->lost || l->by_path)
             return;
         bind_inode_to_file(fs, i, file_id);
         /* After an invalidation, the kernel would discard the attributes in the reply, and check a
@@ -76,10 +82,11 @@ void name_lock_bind_new_name(struct fs *fs,
                              uint64_t index)
 {
     struct inode *i = inode_free_lock_at(&fs->inodes, name->path);
+    if (i == NULL || i->n_open == 0 || !is_bindable(i, index))
+        return;
+    bool is_at_name = inode_directory_id(i->parent) == name->parent_id && !i->is_moving;
     /* A waiter may have left the name with an earlier file. */
-    if (i != NULL && i->file_id == 0 && i->n_open > 0 &&
-        inode_directory_id(i->parent) == name->parent_id && !i->is_moving &&
-        !inode_outdates(i, index) && active_owner(fs, name, true) == NULL)
+    if (is_at_name && active_owner(fs, name, true) == NULL)
         name_lock_bind_inode(fs, i, file_id);
 }
 
@@ -127,9 +134,11 @@ uint32_t name_lock_follow_flag(const struct fs *fs,
                                struct buf *absent_owners)
 {
     const struct inode *i = inode_of_file(&fs->inodes, file_id);
-    bool follows = !cluster_lacks_name_rules(fs) && file_id != 0 && !name_lock_is_held(fs, name) &&
-                   i != NULL && i->former_file_id == 0 &&
-                   (i->n_links < 2 || !lock_owners_stay_at(fs, name, i, absent_owners));
+    if (cluster_lacks_name_rules(fs) || file_id == 0 || name_lock_is_held(fs, name))
+        return 0;
+    if (i == NULL || i->former_file_id != 0)
+        return 0;
+    bool follows = i->n_links < 2 || !lock_owners_stay_at(fs, name, i, absent_owners);
     return follows ? LOCK_F_FOLLOW : 0;
 }
 
@@ -219,8 +228,8 @@ void name_lock_unlink(const struct lock_owner *l)
     if (!is_alone || !had_name) {
         LIST_FOREACH(h, &fs->handles, link) {
             const struct inode *i = h->inode;
-            if (i->file_id == 0 && (i->kind == INODE_FREE || i == inode) &&
-                i->parent == inode->parent && strcmp(i->path, inode->path) == 0)
+            bool is_bare_name = i->file_id == 0 && (i->kind == INODE_FREE || i == inode);
+            if (is_bare_name && i->parent == inode->parent && strcmp(i->path, inode->path) == 0)
                 mark_unlinked(h);
         }
     }

@@ -38,16 +38,26 @@ struct fs *lock_request_fs(const struct lock_request *r)
 
 /* ---- Start ---- */
 
+static bool is_waiting_for_grant(const struct lock_request *r)
+{
+    return r->sent && r->want.sleep && !is_orphan(r) && r->step == STEP_ACQUIRE;
+}
+
 /* Return true if the owner only waits, for a name that has got a file since.  A request for that
  * file would part from the waiter when the file is removed, and the owner would have two locks. */
 static bool waits_by_former_name(const struct lock_owner *l)
 {
     const struct lock_request *r;
     TAILQ_FOREACH(r, &l->requests, link) {
-        if (r->sent && r->by_name && r->want.sleep && !is_orphan(r) && r->step == STEP_ACQUIRE)
+        if (is_waiting_for_grant(r) && r->by_name)
             return l->ranges.n == 0 && l->file->file_id != 0 && !cluster_lacks_ids(l->file->fs);
     }
     return false;
+}
+
+static bool is_unused(const struct lock_owner *l)
+{
+    return l->ranges.n == 0 && !l->lost && l->covers == NULL && TAILQ_EMPTY(&l->requests);
 }
 
 /* Return the owner for a new request, or NULL if there is none yet. */
@@ -55,9 +65,8 @@ static struct lock_owner *owner_for(struct handle *h, const struct lock_want *wa
 {
     struct lock_owner *l = lock_owner_find(h, want->kind, owner);
     /* An owner is bound to a file together with its first descriptor, which may have left the name. */
-    if (l != NULL && l->handle->inode != h->inode && l->file->file_id == 0 && l->ranges.n == 0 &&
-        !l->lost && l->covers == NULL && TAILQ_EMPTY(&l->requests) &&
-        h->fs->pending_commands == NULL) {
+    bool may_bind_elsewhere = l != NULL && l->handle->inode != h->inode && l->file->file_id == 0;
+    if (may_bind_elsewhere && is_unused(l) && h->fs->pending_commands == NULL) {
         flock_flush(h, owner, 0);
         return NULL;
     }

@@ -252,8 +252,8 @@ enum saved_step {
  * must be saved, because the kernel resends only pending requests to a restarted daemon. */
 static inline bool lock_request_outlives(const struct lock_request *r)
 {
-    return is_orphan(r) || r->step == STEP_DROP_SHARED || r->doubted_token != 0 ||
-           (r->want.mode == RANGE_NONE && !fuse_request_waiting(&r->request));
+    bool is_late_unlock = r->want.mode == RANGE_NONE && !fuse_request_waiting(&r->request);
+    return is_orphan(r) || r->step == STEP_DROP_SHARED || r->doubted_token != 0 || is_late_unlock;
 }
 
 /* Return true if the previous daemon had already sent this request's command. Such a request must

@@ -84,10 +84,13 @@ bool flock_restore_rollback(struct lock_owner *l, const Hf__Command *command)
     struct lock_request *r = TAILQ_FIRST(&l->requests);
     while (r != NULL && r->n_undo == 0)
         r = TAILQ_NEXT(r, link);
-    if (r == NULL || command->op != LOCK_OP_ACQUIRE || command->wait_ms != 0 ||
-        command->mode != LOCK_SHARED ||
-        byte_ranges_piece(&l->ranges, command->start, last, &end) != RANGE_SHARED || end != last ||
-        lock_command_send_release(l->file->fs, command, on_undone, r) != 0)
+    bool is_downgrade =
+        command->op == LOCK_OP_ACQUIRE && command->wait_ms == 0 && command->mode == LOCK_SHARED;
+    if (r == NULL || !is_downgrade)
+        return false;
+    if (byte_ranges_piece(&l->ranges, command->start, last, &end) != RANGE_SHARED || end != last)
+        return false;
+    if (lock_command_send_release(l->file->fs, command, on_undone, r) != 0)
         return false;
     r->n_undo++;
     return true;

@@ -47,9 +47,9 @@ static bool is_held_by_caller(const struct tree_check *c, const Hf__Hold *h)
         return is_run_above(c, h, &caller);
     const struct lock_owner *lock_owner = lock_owner_find_holder(fs, pack_bytes(h->owner));
     const struct lease *lease = leases_find(&fs->leases, h->token);
-    if ((lock_owner != NULL && process_equal(lock_owner->process, c->process)) ||
-        (lease != NULL && lease->n_successors > 0 &&
-         process_equal(lease->successors[0], c->process)))
+    if (lock_owner != NULL && process_equal(lock_owner->process, c->process))
+        return true;
+    if (lease != NULL && lease->n_successors > 0 && process_equal(lease->successors[0], c->process))
         return true;
     bool is_related =
         lock_owner != NULL
@@ -81,8 +81,8 @@ static void on_reply(void *arg, const struct client_reply *reply)
     const Hf__Hold *h = tree != NULL && tree->n_holds > 0 ? tree->holds[0] : NULL;
     bool is_above = h != NULL && lock_name_is_tree(pack_bytes(tree->path)) &&
                     tree_contains(pack_bytes(tree->path), &c->path);
-    if (is_above && !c->fs->closed && (c->exclusive || h->mode == LOCK_EXCLUSIVE) &&
-        is_held_by_caller(c, h))
+    bool conflicts = is_above && (c->exclusive || h->mode == LOCK_EXCLUSIVE);
+    if (conflicts && !c->fs->closed && is_held_by_caller(c, h))
         c->on_deadlock(c->fs, c->unique);
     check_free(c);
 }

@@ -7,8 +7,10 @@
 bool lock_owner_may_adopt(const struct handle *h, enum lock_owner_kind kind)
 {
     const struct lock_owner *l;
-    if (handle_lease(h) == NULL || h->lease->use != LEASE_UNPINNED ||
-        (!cluster_lacks_files(h->fs) && h->lease->n_adopters == 0) || !lease_check(h->lease))
+    if (handle_lease(h) == NULL || h->lease->use != LEASE_UNPINNED)
+        return false;
+    bool needs_adoption = cluster_lacks_files(h->fs) || h->lease->n_adopters != 0;
+    if (!needs_adoption || !lease_check(h->lease))
         return false;
     LIST_FOREACH(l, &h->lock_owners, in_handle) {
         if (l->adopted != NULL && l->kind == kind)
