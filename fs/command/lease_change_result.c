@@ -18,6 +18,13 @@ void lease_change_log_file(const struct fuse_request *r, const char *path)
         "path=%s pid=%d", log_quote(bytes_str(path)), r->caller.pid);
 }
 
+static bool caller_holds_lease(struct lease_change *a)
+{
+    if (lease_change_hold(a) == NULL || a->lease->state != LEASE_LIVE)
+        return false;
+    return a->by_handle || fuse_request_owns(&a->request, a->lease);
+}
+
 void lease_change_done(struct lease_change *a, int error)
 {
     const struct lease *former =
@@ -26,8 +33,7 @@ void lease_change_done(struct lease_change *a, int error)
         lease_change_log_file(&a->request, a->path);
     /* A holder's release continues in the background even if it timed out before it was sent. */
     if (error == ETIMEDOUT && a->command.verb == COMMAND_RELEASE &&
-        fuse_request_waiting(&a->request) && lease_change_hold(a) != NULL &&
-        a->lease->state == LEASE_LIVE && (a->by_handle || fuse_request_owns(&a->request, a->lease)))
+        fuse_request_waiting(&a->request) && caller_holds_lease(a))
         cluster_release(a->request.fs, a->path, a->token);
     a->on_done(a, error);
     fuse_request_reply_errno(&a->request, error); /* No effect if on_done() has replied. */

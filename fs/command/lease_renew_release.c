@@ -75,10 +75,11 @@ static bool may_act_on_shown(struct lease_change *a, const Hf__Hold *shown)
     struct fs *fs = a->request.fs;
     struct lease *known = leases_find(&fs->leases, shown->token);
     struct process_id process;
-    if (known != NULL && a->command.token == 0)
-        return (known->state == LEASE_LIVE ||
-                (known->state == LEASE_ENDED && a->command.verb == COMMAND_RELEASE)) &&
+    if (known != NULL && a->command.token == 0) {
+        bool releases_ended = known->state == LEASE_ENDED && a->command.verb == COMMAND_RELEASE;
+        return (known->state == LEASE_LIVE || releases_ended) &&
                leases_authorised(&fs->leases, known, a->request.caller.uid, &a->lineage);
+    }
     bool here = owner_parse(&fs->namer, pack_bytes(shown->owner), &process);
     bool allowed = a->command.token != 0 ? shown->token == a->command.token
                                          : here && shown->uid == a->request.caller.uid &&
@@ -133,7 +134,8 @@ static void lease_change_by_token(struct lease_change *a)
     bool releases = a->command.verb == COMMAND_RELEASE && h != NULL;
     if (keeps || releases)
         fuse_request_lineage(&a->request, &a->lineage);
-    a->others = (releases || (keeps && h != NULL && a->lineage.n > 0)) &&
+    bool checks_caller = releases || (keeps && h != NULL && a->lineage.n > 0);
+    a->others = checks_caller &&
                 !leases_authorised(&a->request.fs->leases, h, a->request.caller.uid, &a->lineage);
     if (keeps && h == NULL)
         cluster_show(&a->request, a->target, SHOW_BRIEF, on_shown);
@@ -288,10 +290,10 @@ static void on_token_shown(void *arg, const struct client_reply *reply)
     for (size_t i = 0; node != NULL && i < node->n_holds; i++) {
         const Hf__Hold *hold = node->holds[i];
         uint64_t token = WIRE_SHOWN_TOKEN(hold);
+        bool has_token = hold->token <= a->token && a->token <= token;
+        bool is_job = hold->kind == LOCK_KIND_API && hold->session_bound;
         /* A user who shares a lock with `holdfast run` can put a file at its name. */
-        is_others_job |= hold->token <= a->token && a->token <= token &&
-                         hold->kind == LOCK_KIND_API && hold->session_bound &&
-                         hold->uid != a->request.caller.uid;
+        is_others_job |= has_token && is_job && hold->uid != a->request.caller.uid;
         newest = token > newest ? token : newest;
     }
     if (node == NULL)
@@ -306,13 +308,16 @@ static void on_token_shown(void *arg, const struct client_reply *reply)
         lease_change_by_token(a);
 }
 
+static bool kernel_has_checked_lease(const struct inode *i, uint64_t token)
+{
+    return i->kind == INODE_HOLD && i->id == token && !i->is_api_lock && !i->had_other_ownership;
+}
+
 /* Tokens are not secret, so a request with one also needs write permission on the lock.  Check that
  * first, unless the kernel has done so for this very lease. */
 static void lease_change_check_token(struct lease_change *a, const struct handle *h)
 {
-    if (h == NULL || a->request.caller.uid == 0 ||
-        (h->inode->kind == INODE_HOLD && h->inode->id == a->token && !h->inode->is_api_lock &&
-         !h->inode->had_other_ownership)) {
+    if (h == NULL || a->request.caller.uid == 0 || kernel_has_checked_lease(h->inode, a->token)) {
         lease_change_by_token(a);
     } else if (!lease_change_inherit(a)) {
         if ((h->granted & NEEDS_WRITE) == 0)

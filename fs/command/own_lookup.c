@@ -24,6 +24,12 @@ static bool is_open(const struct fs *fs, const struct inode *inode)
     return d != NULL || inode->n_open > 0;
 }
 
+/* Return true if the kernel knows the inode, and its name is `path` in `directory`. */
+static bool is_known_at(const struct inode *i, const struct inode *directory, const char *path)
+{
+    return i->n_lookups != 0 && i->parent == directory && strcmp(i->path, path) == 0;
+}
+
 struct inode *own_lookup_find(fuse_req_t req, const struct inode *directory, const char *path)
 {
     struct fs *fs = fuse_req_userdata(req);
@@ -38,9 +44,9 @@ struct inode *own_lookup_find(fuse_req_t req, const struct inode *directory, con
     if (lease == NULL || lease->is_provisional_dir || lease->moves_to != NULL)
         return NULL;
     struct inode *inode = inode_of_lease(&fs->inodes, lease->token);
-    if (inode == NULL || inode->n_lookups == 0 || inode->parent != directory ||
-        is_open(fs, inode) || strcmp(inode->path, path) != 0 ||
-        process_identify(fs->processes, thread, &lineage) < 0 ||
+    if (inode == NULL || !is_known_at(inode, directory, path) || is_open(fs, inode))
+        return NULL;
+    if (process_identify(fs->processes, thread, &lineage) < 0 ||
         !leases_authorised(&fs->leases, lease, caller->uid, &lineage))
         return NULL;
     if (inode->file_id != 0 && inode->file_id != lease->file_id)

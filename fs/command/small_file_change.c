@@ -74,6 +74,14 @@ void file_change_end(struct file_change *c, int error)
     free(c);
 }
 
+/* Return true if the change has failed because the lock that protects it is lost. */
+static bool has_failed_fence(const struct file_change *c, int error)
+{
+    if (c->code == LOCK_BROKEN && (c->request.is_fenced || c->file_id != 0))
+        return true;
+    return error == EAGAIN && c->holder != NULL && !c->unlocks && !lock_owner_check(c->holder);
+}
+
 static void on_response(void *arg, const struct client_result *r)
 {
     struct file_change *c = arg;
@@ -88,8 +96,7 @@ static void on_response(void *arg, const struct client_result *r)
     if (c->code == LOCK_NOT_OWNER && c->handle != NULL)
         error = EACCES; /* The opener has no access to the file that has taken the name. */
     /* The kernel retries a call after ESTALE, so the fence must also refuse the retry. */
-    if ((c->code == LOCK_BROKEN && (c->request.is_fenced || c->file_id != 0)) ||
-        (error == EAGAIN && c->holder != NULL && !c->unlocks && !lock_owner_check(c->holder)))
+    if (has_failed_fence(c, error))
         error = ESTALE;
     file_change_end(c, error);
 }
@@ -111,8 +118,9 @@ int file_change_fence(struct file_change *c, Hf__Command *command)
     struct fs *fs = c->request.fs;
     struct lock_owner *l = lock_owner_of_change(&c->request, c->inode, c->handle);
     struct lease *lease = l == NULL ? lease_of_change(c) : NULL;
-    if ((c->handle != NULL && handle_lost(c->handle)) || (l != NULL && !lock_owner_check(l)) ||
-        (lease != NULL && !lease_check(lease)))
+    if (c->handle != NULL && handle_lost(c->handle))
+        return file_change_lost_errno(fs);
+    if ((l != NULL && !lock_owner_check(l)) || (lease != NULL && !lease_check(lease)))
         return file_change_lost_errno(fs);
     /* A change that is concurrent with an unlock counts as coming after it.  An unlink keeps the
      * lock if the file has another name, and otherwise the change must fail. */
@@ -213,8 +221,9 @@ static bool bypasses_name_lock(const struct file_change *c)
 {
     const struct inode *i = c->inode;
     struct lineage caller;
-    if (c->handle == NULL || i->kind != INODE_HOLD || i->file_id != 0 ||
-        handle_lease(c->handle) != NULL || descriptor_lock(c) != NULL)
+    if (c->handle == NULL || i->kind != INODE_HOLD || i->file_id != 0)
+        return false;
+    if (handle_lease(c->handle) != NULL || descriptor_lock(c) != NULL)
         return false;
     fuse_request_lineage(&c->request, &caller);
     return lock_owner_of_lease_inode(c->request.fs, i, c->request.caller.uid, &caller) != NULL;

@@ -23,9 +23,11 @@
  * lock from the name to a file.  A retry addresses that file, so there is at most one. */
 static bool has_missed_rename(const struct file_change *c)
 {
-    return c->code == LOCK_NOT_HELD && c->target.file_id == 0 && c->inode->file_id != 0 &&
-           c->holder != NULL && lock_owner_holds(c->holder) && !c->holder->lost &&
-           fuse_request_waiting(&c->request);
+    if (c->code != LOCK_NOT_HELD || c->holder == NULL)
+        return false;
+    bool has_gained_file = c->target.file_id == 0 && c->inode->file_id != 0;
+    bool still_holds = lock_owner_holds(c->holder) && !c->holder->lost;
+    return has_gained_file && still_holds && fuse_request_waiting(&c->request);
 }
 
 /* Limit a change by name to a file that another mount may have stored. */
@@ -51,6 +53,12 @@ static void on_noted(struct lease_change *a, int error)
         (void)fs_reply_write(request, a->note.size);
 }
 
+/* Return true if the cluster may have refused a write because the name is held as a lease. */
+static bool may_be_leased(const struct file_change *c)
+{
+    return c->code == LOCK_CONFLICT || (c->code == LOCK_NOT_FOUND && inode_is_lease(c->inode));
+}
+
 static void on_written(struct file_change *c, int error)
 {
     struct fs *fs = c->request.fs;
@@ -66,9 +74,7 @@ static void on_written(struct file_change *c, int error)
     } else if (has_missed_rename(c)) {
         small_file_ops_write(fuse_request_hand_over(&c->request), c->handle, buf_bytes(&c->text),
                              c->offset, c->offset < 0, false);
-    } else if ((c->code == LOCK_CONFLICT ||
-                (c->code == LOCK_NOT_FOUND && inode_is_lease(c->inode))) &&
-               !fs->options->files && fuse_request_waiting(&c->request)) {
+    } else if (may_be_leased(c) && !fs->options->files && fuse_request_waiting(&c->request)) {
         struct target target = target_of_inode(c->inode);
         bool is_of_lease = inode_is_lease(c->inode) && lock_owner_of_handle(c->handle) == NULL;
         /* The name is held as a lease, perhaps the caller's from an earlier mount. Store the data
@@ -364,10 +370,10 @@ truncate_remote_lease(fuse_req_t req, struct handle *handle, const struct stat *
 static bool
 is_no_op(const struct fs *fs, const struct inode *i, const struct stat *attr, int to_set)
 {
-    return fs->pending_commands == NULL &&
-           (to_set & ~(FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID | FUSE_SET_ATTR_CTIME)) == 0 &&
-           ((to_set & FUSE_SET_ATTR_UID) == 0 || attr->st_uid == i->uid) &&
-           ((to_set & FUSE_SET_ATTR_GID) == 0 || attr->st_gid == i->gid);
+    bool changes_uid = (to_set & FUSE_SET_ATTR_UID) != 0 && attr->st_uid != i->uid;
+    bool changes_gid = (to_set & FUSE_SET_ATTR_GID) != 0 && attr->st_gid != i->gid;
+    bool sets_more = (to_set & ~(FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID | FUSE_SET_ATTR_CTIME)) != 0;
+    return fs->pending_commands == NULL && !changes_uid && !changes_gid && !sets_more;
 }
 
 /* Return true if the caller's descriptor of the inode holds a lock.  The kernel does not report which
@@ -404,23 +410,41 @@ static bool has_lost_lock(fuse_req_t req, const struct inode *inode)
     return false;
 }
 
+/* With `-o files`, a leased file is an ordinary file on every mount except the one that holds the
+ * lease. */
+static bool is_ordinary_here(const struct fs *fs, const struct inode *i, const struct lease *lease)
+{
+    return fs->options->files && i->file_id != 0 && (lease == NULL || lease->left);
+}
+
+/* Return true if a request without a descriptor has reached an unlinked inode or a lost lock. */
+static bool is_stale_for_caller(fuse_req_t req, struct inode *inode, bool is_file)
+{
+    if (name_lock_hide_unlinked(fuse_request_fs(req), inode) && !has_locked(req, inode, NULL))
+        return true;
+    return !is_file && has_lost_lock(req, inode);
+}
+
+static bool sets_only_times(int to_set)
+{
+    return (to_set &
+            (FUSE_SET_ATTR_SIZE | FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) == 0;
+}
+
 bool small_file_ops_setattr(
     fuse_req_t req, struct inode *inode, struct handle *handle, const struct stat *attr, int to_set)
 {
     struct fs *fs = fuse_request_fs(req);
     struct lease *lease = inode_is_lease(inode) ? leases_find(&fs->leases, inode->id) : NULL;
-    /* With `-o files`, a leased file is an ordinary file on every mount except the one that holds
-     * the lease. */
     bool is_file = !inode_is_lease(inode) || has_locked(req, inode, handle) ||
-                   (fs->options->files && inode->file_id != 0 && (lease == NULL || lease->left));
+                   is_ordinary_here(fs, inode, lease);
     if (is_file)
         lease = NULL;
     bool prepares = (to_set & FUSE_SET_ATTR_MODE) != 0 ||
                     (fs->options->files && (to_set & (FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0);
     bool cuts = (to_set & FUSE_SET_ATTR_SIZE) != 0 && fs->options->files;
     Hf__Command command = HF__COMMAND__INIT;
-    if (handle == NULL && ((name_lock_hide_unlinked(fs, inode) && !has_locked(req, inode, NULL)) ||
-                           (!is_file && has_lost_lock(req, inode)))) {
+    if (handle == NULL && is_stale_for_caller(req, inode, is_file)) {
         (void)fs_reply_err(req, file_change_lost_errno(fs));
         return true;
     }
@@ -430,8 +454,10 @@ bool small_file_ops_setattr(
         attr_reply(req, inode, 0);
         return true;
     }
-    if (!is_file && lease == NULL && !cuts && (to_set & FUSE_SET_ATTR_SIZE) != 0 &&
-        handle != NULL && !handle_lost(handle) && !cluster_lacks_name_rules(fs)) {
+    bool truncates_remote =
+        !is_file && lease == NULL && !cuts && (to_set & FUSE_SET_ATTR_SIZE) != 0;
+    if (truncates_remote && handle != NULL && !handle_lost(handle) &&
+        !cluster_lacks_name_rules(fs)) {
         truncate_remote_lease(req, handle, attr, to_set);
         return true;
     }
@@ -447,9 +473,8 @@ bool small_file_ops_setattr(
     struct file_change *c = file_change_new(
         req, &target, inode, handle, empties_name ? on_name_emptied : small_file_ops_setattr_done);
     int error = file_change_fence(c, &command);
-    if (error == 0 && is_file && inode->file_id == 0 && c->holder == NULL &&
-        (to_set &
-         (FUSE_SET_ATTR_SIZE | FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) == 0 &&
+    bool is_unlocked_name = is_file && inode->file_id == 0 && c->holder == NULL;
+    if (error == 0 && is_unlocked_name && sets_only_times(to_set) &&
         caller_lost_lease(&c->request, c->target.path))
         error = ESTALE;
     if (error != 0) {

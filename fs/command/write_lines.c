@@ -121,11 +121,14 @@ static void add_note(struct write_plan *p, struct bytes text, bool is_repeat)
 static void add_command(struct write_plan *p, struct bytes line, struct bytes done)
 {
     struct written_command command, earlier;
-    if (!parse(line, &command))
+    if (!parse(line, &command)) {
         p->error = EINVAL;
-    else if (!(parse(done, &earlier) &&
-               (earlier.verb == COMMAND_RELEASE || is_same_command(&earlier, &command))) &&
-             !(p->n_steps > 0 && is_same_command(&p->steps[p->n_steps - 1], &command)))
+        return;
+    }
+    bool has_run = parse(done, &earlier) &&
+                   (earlier.verb == COMMAND_RELEASE || is_same_command(&earlier, &command));
+    bool repeats_step = p->n_steps > 0 && is_same_command(&p->steps[p->n_steps - 1], &command);
+    if (!has_run && !repeats_step)
         add_step(p, command);
 }
 
@@ -182,8 +185,9 @@ static bool is_incomplete(struct bytes line, struct write_context context)
     struct written_command command;
     if (!parse(line, &command))
         return isdigit(byte_at(last, 0)) && consists_of(last, "0123456789.dhms");
-    return (context.needs_token && command.token == 0) ||
-           (last.size > 0 && last.size < TOKEN_DIGITS && consists_of(last, "0123456789"));
+    if (context.needs_token && command.token == 0)
+        return true;
+    return last.size > 0 && last.size < TOKEN_DIGITS && consists_of(last, "0123456789");
 }
 
 static void add_open_command(struct write_plan *p,

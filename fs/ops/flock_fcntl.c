@@ -166,10 +166,13 @@ static const Hf__Hold *find_conflict(const struct getlk *g, const Hf__Node *node
     const Hf__Hold *first = NULL;
     for (size_t i = 0; i < node->n_holds; i++) {
         const Hf__Hold *h = node->holds[i];
-        if (h->start > g->want.end || UINT64_MAX - h->end_inverted < g->want.start ||
-            (h->mode == LOCK_SHARED && g->want.mode == RANGE_SHARED) || is_own(l, h) ||
-            is_own(covering, h) || is_own_lost(g, h) ||
-            (h->session_bound && lock_owner_is_closed(g->request.fs, pack_bytes(h->owner))))
+        bool overlaps = h->start <= g->want.end && g->want.start <= UINT64_MAX - h->end_inverted;
+        bool are_both_shared = h->mode == LOCK_SHARED && g->want.mode == RANGE_SHARED;
+        if (!overlaps || are_both_shared)
+            continue;
+        if (is_own(l, h) || is_own(covering, h) || is_own_lost(g, h))
+            continue;
+        if (h->session_bound && lock_owner_is_closed(g->request.fs, pack_bytes(h->owner)))
             continue;
         if (first == NULL || h->start < first->start)
             first = h;

@@ -58,10 +58,11 @@ static void note_read(const struct handle *h, const Hf__QueryReply *reply)
  * that has read or polled before is watching the name, and takes an empty text for a release. */
 static bool has_missed_report(const struct handle *h, const Hf__Node *node)
 {
-    return !handle_is_plain(h) && h->seen != 0 &&
-           (h->snapshot != NULL || h->inode->kind == INODE_HOLD) && !h->has_report &&
-           !h->was_locked && h->poll_number == 0 && attr_hold(h->fs, node) == NULL &&
-           node->file == NULL;
+    bool was_held_at_open = h->seen != 0 && (h->snapshot != NULL || h->inode->kind == INODE_HOLD);
+    bool was_used = h->has_report || h->was_locked || h->poll_number != 0;
+    if (handle_is_plain(h) || !was_held_at_open || was_used)
+        return false;
+    return attr_hold(h->fs, node) == NULL && node->file == NULL;
 }
 
 /* Return true if the caller reads as much as fstat(2) showed of a small file before it was locked.
@@ -69,8 +70,8 @@ static bool has_missed_report(const struct handle *h, const Hf__Node *node)
 static bool expects_contents(const struct text_read *r, const Hf__Node *node)
 {
     const struct handle *h = r->handle;
-    return h->seen == 0 && !h->has_report && !h->was_locked && h->lease == NULL &&
-           node->file != NULL && r->size == node->file->size;
+    bool knows_of_lock = h->seen != 0 || h->has_report || h->was_locked || h->lease != NULL;
+    return !knows_of_lock && node->file != NULL && r->size == node->file->size;
 }
 
 static void query_text(fuse_req_t req, struct handle *handle, size_t size, off_t off);

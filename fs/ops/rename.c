@@ -66,8 +66,8 @@ static void on_renamed(struct lease_change *a, int error)
         lease_renamed(fs, a->token, bytes_str(a->to), a->result->result->index, false);
     if (done > 0 && inode != NULL)
         inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->context), inode->path);
-    if (done > 0 && a->lease != NULL && fs->options->files && inode != NULL &&
-        inode->type == S_IFREG) {
+    bool is_regular = inode != NULL && inode->type == S_IFREG;
+    if (done > 0 && a->lease != NULL && fs->options->files && is_regular) {
         a->lease->is_published = !cluster_lacks_files(fs);
         lease_changed(a->lease);
     }
@@ -319,6 +319,11 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
     buf_deinit(&absent_owners);
 }
 
+static bool replaces_free_lock(struct fs *fs, const struct names *n)
+{
+    return n->replaces && inode_free_lock_at(&fs->inodes, n->to.path) != NULL;
+}
+
 static void rename_names(fuse_req_t req,
                          const struct names *n,
                          const struct inode *from,
@@ -334,8 +339,7 @@ static void rename_names(fuse_req_t req,
     else if (request_progress(fs) != 0 || old != NULL || is_lease || cluster_lacks_files(fs))
         rename_lock(req, n);
     else if ((lease == NULL && !permission_to_remove_in(req, from)) ||
-             (n->replaces && inode_free_lock_at(&fs->inodes, n->to.path) != NULL &&
-              !permission_to_remove_in(req, to)))
+             (replaces_free_lock(fs, n) && !permission_to_remove_in(req, to)))
         (void)fs_reply_err(req, EPERM);
     else
         rename_file(req, n, lease, NULL);

@@ -124,8 +124,9 @@ static bool is_stale(const struct handle *h, const struct written_command *comma
     bool is_replaced = lease != NULL && inode_is_lease(h->inode) && lease->token != h->inode->id &&
                        !handle_owns(h, lease->token, bytes_str(""));
     bool has_lost_lock = h->lease == NULL && lease_lock_is_lost(h);
-    return h->lost || (command->token == 0 && (is_replaced || has_lost_lock)) ||
-           (command->verb == COMMAND_NOTE && handle_lost(h));
+    if (h->lost || (command->token == 0 && (is_replaced || has_lost_lock)))
+        return true;
+    return command->verb == COMMAND_NOTE && handle_lost(h);
 }
 
 static const struct lease *former_lease(const struct write_call *w)
@@ -193,9 +194,10 @@ static void on_step_done(struct lease_change *a, int error)
 {
     struct write_call *w = (struct write_call *)(uintptr_t)a->context;
     struct handle *h = w->handle;
+    bool found_no_lease = error == ENOENT && w->n_done == 0 && a->token == 0;
     /* The lease has left the name before any command was sent, so the data belongs in a file. */
-    bool is_free = error == ENOENT && w->n_done == 0 && a->token == 0 && lease_of(h) == NULL &&
-                   referent_is(h, REFERENT_NAME) && fuse_request_waiting(&a->request);
+    bool is_free = found_no_lease && lease_of(h) == NULL && referent_is(h, REFERENT_NAME) &&
+                   fuse_request_waiting(&a->request);
     w->n_done++;
     if (is_free && w->may_be_contents)
         write_contents(w, &a->request, former_lease(w));
@@ -275,6 +277,16 @@ static bool is_others_lease(const struct write_call *w)
            lease_change_find_former(&w->request, &target) == NULL;
 }
 
+/* Return true if the data addresses a lease, and false if it is the contents of a small file. */
+static bool is_command_or_note(const struct write_call *w, const struct lease *former)
+{
+    const struct handle *h = w->handle;
+    if (lease_of(h) != NULL || w->plan.starts_with_command ||
+        !fs_has_files_at(h->fs, h->inode->path))
+        return true;
+    return w->plan.renews && (former != NULL || inode_is_lease(h->inode));
+}
+
 void ops_write(fuse_req_t req,
                fuse_ino_t ino,
                const char *data,
@@ -316,16 +328,20 @@ void ops_write(fuse_req_t req,
         fuse_request_lineage(&w->request, &(struct lineage){0});
     w->is_append = is_append;
     buf_add(&w->data, data, size);
-    w->may_be_contents = lease_of(h) != NULL && !inode_is_lease(h->inode) &&
-                         !w->plan.starts_with_command && !w->plan.renews &&
-                         h->line.state == LINE_NONE && fs_has_files_at(fs, h->inode->path);
-    if (w->n_done != LINE_TAKEN &&
-        (lease_of(h) != NULL || w->plan.starts_with_command ||
-         !fs_has_files_at(fs, h->inode->path) ||
-         (w->plan.renews && (former != NULL || inode_is_lease(h->inode)))))
+    bool is_plain_text =
+        !w->plan.starts_with_command && !w->plan.renews && h->line.state == LINE_NONE;
+    w->may_be_contents = lease_of(h) != NULL && !inode_is_lease(h->inode) && is_plain_text &&
+                         fs_has_files_at(fs, h->inode->path);
+    if (w->n_done != LINE_TAKEN && is_command_or_note(w, former))
         run(w, former);
     else
         write_contents(w, &w->request, former);
+}
+
+static bool is_in_exit_or_exec(const struct fs *fs, uint32_t thread)
+{
+    return thread != 0 && !process_is_cached(fs->processes, thread) &&
+           !open_files_has_program(thread);
 }
 
 static bool end_line(fuse_req_t req, struct handle *h, bool is_flush)
@@ -335,12 +351,12 @@ static bool end_line(fuse_req_t req, struct handle *h, bool is_flush)
     if (h->line.text.size == 0)
         return false;
     write_plan_of_flush(&h->line, &plan);
+    bool has_effect = plan.n_steps > 0 || plan.error != 0;
     /* Each part of a note has had its own result, so its end does not report a lost lease. */
-    bool runs = (plan.n_steps > 0 || plan.error != 0) &&
-                (plan.starts_with_command || (lease_of(h) != NULL && !handle_lost(h)));
+    bool runs =
+        has_effect && (plan.starts_with_command || (lease_of(h) != NULL && !handle_lost(h)));
     /* A process in exec(2) cannot be identified (fs/sys/process.h), and ignores the result. */
-    if (runs && is_flush && thread != 0 && !process_is_cached(h->fs->processes, thread) &&
-        !open_files_has_program(thread)) {
+    if (runs && is_flush && is_in_exit_or_exec(h->fs, thread)) {
         LOG_WARN_LIMITED(
             "ignoring an incomplete line: its writer has exited or executed a program; "
             "end commands and notes with a newline",
