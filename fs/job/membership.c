@@ -205,8 +205,9 @@ static struct job_process *find_ancestor(struct job_search *s)
         if (is_passed || (holds && !p->descriptors.is_hidden))
             return p;
         /* The FLUSH that makes its children heirs may still wait for a daemon. */
-        if (job->heirs != NULL && !holds && p->descriptors.is_read &&
-            descriptors_are_closing(&p->descriptors) && !queue_children(s, p))
+        bool may_gain_heirs = job->heirs != NULL && !holds && p->descriptors.is_read &&
+                              descriptors_are_closing(&p->descriptors);
+        if (may_gain_heirs && !queue_children(s, p))
             s->budget = 0;
         /* Hidden descriptors are no evidence against a service such as cron(8) or sshd(8). */
         if (holds || is_lease)

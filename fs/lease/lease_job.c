@@ -93,15 +93,19 @@ void lease_job_begin(struct lease *h)
     watch_until(h, clock_boot_ns(clock_system()) + HELPER_NS);
 }
 
+static bool has_live_holder(const struct lease *h, const struct lock_job *job)
+{
+    unsigned n = MIN(job->n_holders, job->n_successors);
+    return successors_first_alive(h->table->processes, job->successors, n).pid != 0;
+}
+
 void lease_job_renewed(struct lease *h, uint32_t uid, uint32_t tid)
 {
     struct lock_job job = lease_job_describe(h);
     struct lineage caller;
-    if (h->state != LEASE_LIVE || h->is_open ||
-        successors_first_alive(h->table->processes, job.successors,
-                               MIN(job.n_holders, job.n_successors))
-                .pid != 0 ||
-        process_identify(h->table->processes, tid, &caller) < 0 || caller.n == 0)
+    if (h->state != LEASE_LIVE || h->is_open || has_live_holder(h, &job))
+        return;
+    if (process_identify(h->table->processes, tid, &caller) < 0 || caller.n == 0)
         return;
     lease_job_move(h, uid, &caller);
 }
@@ -121,8 +125,9 @@ void lease_job_move(struct lease *h, uint32_t uid, const struct lineage *caller)
 
 bool lease_job_is_kept_by(const struct lease *h, uint32_t uid, const struct lineage *caller)
 {
-    return h->holder != NULL && h->job.n_renewers > 0 && uid == h->job.renewer_uid &&
-           process_equal(h->holder->id, h->job.renewers[0]) &&
+    bool holder_is_renewer = h->holder != NULL && h->job.n_renewers > 0 &&
+                             process_equal(h->holder->id, h->job.renewers[0]);
+    return holder_is_renewer && uid == h->job.renewer_uid &&
            lineage_contains(caller, h->holder->id);
 }
 

@@ -318,17 +318,21 @@ struct nearest {
     unsigned rank;
 };
 
+/* A lock that has passed beyond the shell that ran flock(1) may have reached a process such as
+ * sshd, and must not fence the other users below it. */
+static bool may_fence_caller(const struct caller *c, const struct lock_owner *l)
+{
+    return l->uid == c->request->caller.uid || lineage_contains(&c->lineage, l->process) ||
+           (l->n_successors > 1 && lineage_contains(&c->lineage, l->successors[1]));
+}
+
 /* Keep the nearer of two locks.  A process's valid lock takes precedence over its lost one. */
 static void consider(struct caller *c, struct lock_owner *l, struct nearest *best)
 {
     if (!is_fence(l))
         return;
     unsigned rank = 2 * distance_to(c, l) + (l->lost ? 1 : 0);
-    /* A lock that has passed beyond the shell that ran flock(1) may have reached a process such as
-     * sshd, and must not fence the other users below it. */
-    if (rank < best->rank &&
-        (l->uid == c->request->caller.uid || lineage_contains(&c->lineage, l->process) ||
-         (l->n_successors > 1 && lineage_contains(&c->lineage, l->successors[1]))))
+    if (rank < best->rank && may_fence_caller(c, l))
         *best = (struct nearest){l, rank};
 }
 

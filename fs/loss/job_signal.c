@@ -291,6 +291,11 @@ void job_signal_on_open(struct handle *h, uint32_t tid)
     handle_changed(h);
 }
 
+static bool may_have_forked_since_open(const struct handle *h)
+{
+    return h->fork_stamp == 0 || h->fork_stamp != job_fork_stamp();
+}
+
 uint32_t job_signal_on_flush(struct handle *h, uint32_t tid)
 {
     struct stopping *s = &h->fs->stopping;
@@ -313,7 +318,7 @@ uint32_t job_signal_on_flush(struct handle *h, uint32_t tid)
     if (open_trace_note_close(&h->fs->traces, h->number, tid))
         handle_changed(h);
     /* The caller may have many children, but only one that is younger than the open is an heir. */
-    if ((is_enabled || is_needed) && (h->fork_stamp == 0 || h->fork_stamp != job_fork_stamp()) &&
+    if ((is_enabled || is_needed) && may_have_forked_since_open(h) &&
         job_note_close(&h->heirs, tid, is_enabled))
         handle_changed(h);
     if (job != 0)

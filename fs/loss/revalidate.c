@@ -119,14 +119,19 @@ static bool shows_all(const Hf__Node *node, const struct byte_ranges *held)
     return true;
 }
 
+static bool has_changed_since_query(const struct revalidation *d, const struct lock_owner *l)
+{
+    return l->token != d->token || flock_is_unlocking(l) || l->file->is_moving ||
+           lock_owner_target(l).file_id != d->file_id;
+}
+
 /* Compare an owner's ranges with the response, and report a missing range as a loss.
  * Return: false if the response is inconclusive because of a concurrent lock, unlock or rename. */
 static bool check_lock(const struct revalidation *d, const Hf__QueryReply *reply)
 {
     struct lock_owner *l;
     while ((l = lock_owner_of_check(d)) != NULL) {
-        if (l->token != d->token || flock_is_unlocking(l) || l->file->is_moving ||
-            lock_owner_target(l).file_id != d->file_id || reply->n_nodes == 0)
+        if (has_changed_since_query(d, l) || reply->n_nodes == 0)
             return false;
         if (shows_all(reply->nodes[0], &l->ranges))
             return true;
@@ -304,10 +309,11 @@ static bool check_session(struct revalidation *d, const Hf__QueryReply *reply)
     const Hf__Node *node = reply->n_nodes > 0 ? reply->nodes[reply->n_nodes - 1] : NULL;
     const Hf__Hold *last = node != NULL && node->n_holds > 0 ? node->holds[0] : NULL;
     stale_holds_release(d->fs, reply);
+    if (!reply->more || last == NULL)
+        return true;
     /* A node of an older version ignores the page position and repeats the first page, which would
      * cause an endless loop. */
-    if (!reply->more || last == NULL || last->token < d->token ||
-        (last->token == d->token && last->start <= d->start))
+    if (last->token < d->token || (last->token == d->token && last->start <= d->start))
         return true;
     d->token = last->token;
     d->start = last->start;

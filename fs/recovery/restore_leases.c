@@ -23,10 +23,11 @@ static int by_token(const void *a, const void *b)
 
 static bool is_valid(const Saved__Lease *m)
 {
-    return m->token != 0 && m->path.len > 0 && m->state <= LEASE_ENDED &&
-           m->n_successor_pids == m->n_successor_starts &&
-           memchr(m->path.data, '\0', m->path.len) == NULL &&
-           (m->state == LEASE_ENDED || m->until_boot_ns != 0);
+    bool has_valid_path = m->path.len > 0 && memchr(m->path.data, '\0', m->path.len) == NULL;
+    bool has_valid_state =
+        m->state == LEASE_ENDED || (m->state < LEASE_ENDED && m->until_boot_ns != 0);
+    return m->token != 0 && has_valid_path && has_valid_state &&
+           m->n_successor_pids == m->n_successor_starts;
 }
 
 /* Versions before 0.6.0 did not save whether a lease that `keep` took over is exclusive. */

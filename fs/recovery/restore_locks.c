@@ -35,11 +35,16 @@ static int by_number(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
+static bool is_nonempty_string(ProtobufCBinaryData field)
+{
+    return field.len > 0 && memchr(field.data, '\0', field.len) == NULL;
+}
+
 static bool is_valid(const Saved__LockOwner *m)
 {
-    return m->number != 0 && m->kind <= LOCK_OWNER_FCNTL && m->path.len > 0 && m->text.len > 0 &&
-           memchr(m->path.data, '\0', m->path.len) == NULL &&
-           memchr(m->text.data, '\0', m->text.len) == NULL &&
+    if (!is_nonempty_string(m->path) || !is_nonempty_string(m->text))
+        return false;
+    return m->number != 0 && m->kind <= LOCK_OWNER_FCNTL &&
            m->n_successor_pids == m->n_successor_starts;
 }
 

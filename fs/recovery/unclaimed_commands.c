@@ -37,9 +37,10 @@ static void settle_lease(struct fs *fs, const char *path, const Hf__Command *com
     struct lease *h = leases_find(&fs->leases, command->token);
     bool ends = command->op == LOCK_OP_RELEASE || command->op == LOCK_OP_RENAME ||
                 (command->flags & LOCK_F_LEAVE) != 0;
-    if (h == NULL || !ends || h->state == LEASE_ENDED ||
-        (h->state == LEASE_RELEASING && !h->for_request && !h->left))
-        return; /* Nothing to release, or a release is already in flight. */
+    if (h == NULL || !ends || h->state == LEASE_ENDED)
+        return;
+    if (h->state == LEASE_RELEASING && !h->for_request && !h->left)
+        return; /* A release is already in flight. */
     LOG_WARN("releasing a lease after a daemon restart: the outcome of the last request for the "
              "lease is unknown",
              "path=%s token=%" PRIu64, log_quote(bytes_str(path)), h->token);

@@ -43,9 +43,14 @@ static void add(struct holders *h, struct holder holder, const struct saved_file
     h->list[h->n++] = holder;
 }
 
+static bool has_valid_ranges(const Saved__LockOwner *m)
+{
+    return m != NULL && (m->n_ranges > 0 || m->range_records > 0) && !m->lost;
+}
+
 static bool locker_holds(const Saved__LockOwner *m)
 {
-    return m != NULL && (m->n_ranges > 0 || m->range_records > 0) && m->adopted == 0 && !m->lost;
+    return has_valid_ranges(m) && m->adopted == 0;
 }
 
 static bool is_auto_renewed(const Saved__Lease *m)
@@ -55,8 +60,7 @@ static bool is_auto_renewed(const Saved__Lease *m)
 
 static void add_locker(struct holders *h, const Saved__LockOwner *m, struct holder session)
 {
-    if (m == NULL || (m->n_ranges == 0 && m->range_records == 0) || m->lost ||
-        m->n_successor_pids != m->n_successor_starts)
+    if (!has_valid_ranges(m) || m->n_successor_pids != m->n_successor_starts)
         return;
     if (m->is_unlocked || m->is_closed)
         return;
@@ -78,9 +82,11 @@ static void add_locker(struct holders *h, const Saved__LockOwner *m, struct hold
 
 static void add_lease(struct holders *h, const Saved__Lease *m)
 {
-    if (m == NULL || m->state != LEASE_LIVE || m->n_successor_pids != m->n_successor_starts ||
-        m->n_renewer_pids != m->n_renewer_starts ||
-        !stop_plan_applies(h->options, is_auto_renewed(m)))
+    if (m == NULL || m->state != LEASE_LIVE)
+        return;
+    bool is_corrupt =
+        m->n_successor_pids != m->n_successor_starts || m->n_renewer_pids != m->n_renewer_starts;
+    if (is_corrupt || !stop_plan_applies(h->options, is_auto_renewed(m)))
         return;
     bool capped = m->cap_boot_ns != 0 && m->cap_boot_ns < m->until_boot_ns;
     struct holder lease = {

@@ -350,8 +350,9 @@ static bool is_to_upgrade(const struct supervisor *k)
 static void on_takeover_request(struct supervisor *k)
 {
     int fd = mount_takeover_accept(k->offer_fd);
-    if (k->ready && !k->over && !k->restart && !k->upgrade && k->end_signal == 0 &&
-        k->records_fd >= 0 && k->requester_fd < 0 && fd >= 0) {
+    bool is_stopping = k->over || k->restart || k->upgrade || k->end_signal != 0;
+    bool can_hand_over = k->ready && k->records_fd >= 0 && k->requester_fd < 0;
+    if (fd >= 0 && can_hand_over && !is_stopping) {
         k->requester_fd = fd;
         (void)kill(k->pid, SIGKILL);
     } else {
@@ -553,8 +554,9 @@ static void log_death(const struct supervisor *k, int status)
  * restarted, because the cause, such as a missing certificate, may be temporary. */
 static bool is_end(const struct supervisor *k, bool reaped, int status)
 {
-    return k->over || !k->mounted || k->records_fd < 0 || k->fuse_fd < 0 ||
-           (k->ready && reaped && WIFEXITED(status));
+    bool can_resume = k->mounted && k->records_fd >= 0 && k->fuse_fd >= 0;
+    bool exited_after_ready = k->ready && reaped && WIFEXITED(status);
+    return k->over || !can_resume || exited_after_ready;
 }
 
 /* The journal ends with this program, and the last daemon may have died before it saved its jobs. */
