@@ -206,13 +206,18 @@ parse_words(struct options *o, struct arguments *a, int argc, char **argv, char 
     return result;
 }
 
+static bool is_missing(const char *argument)
+{
+    return argument == NULL || argument[0] == '\0';
+}
+
 /* Check for missing arguments and for options that conflict with or require each other. */
 static int options_check(struct options *o, const struct config_file *config, char **ret_message)
 {
     int r = 0;
     if (o->help || o->version)
         return 0;
-    if (o->check && (o->source == NULL || o->source[0] == '\0'))
+    if (o->check && is_missing(o->source))
         return options_refuse(
             ret_message,
             "SOURCE is missing: specify the nodes' addresses (HOST:PORT,...) or 'local'");
@@ -220,8 +225,7 @@ static int options_check(struct options *o, const struct config_file *config, ch
         return options_refuse(ret_message,
                               "the nodes' addresses are missing: add 'source HOST:PORT,...' to %s",
                               config->path);
-    if (!o->check &&
-        (o->source == NULL || o->dir == NULL || o->source[0] == '\0' || o->dir[0] == '\0'))
+    if (!o->check && (is_missing(o->source) || is_missing(o->dir)))
         return options_refuse(ret_message, "SOURCE and DIR are required (see --help)");
     /* "local:" is an alias that mount(8) never mistakes for a file in the working directory. */
     o->is_local = strcmp(o->source, "local") == 0 || strcmp(o->source, "local:") == 0;

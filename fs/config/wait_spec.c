@@ -28,8 +28,8 @@ bool wait_spec_parse(const char *path, struct wait_spec *ret)
     bool is_shared = take(&path, ",shared", &value);
     if (is_shared && value.size > 0)
         return false;
-    if (!is_shared && take(&path, ",limit=", &value) &&
-        (number_parse(value, &limit) < 0 || limit == 0 || limit > LOCK_SEMAPHORE_MAX))
+    bool has_limit = !is_shared && take(&path, ",limit=", &value);
+    if (has_limit && (number_parse(value, &limit) < 0 || limit == 0 || limit > LOCK_SEMAPHORE_MAX))
         return false;
     *ret = (struct wait_spec){MIN(ms, WAIT_FOREVER_MS), (uint32_t)limit, is_shared};
     return *path == '\0' || *path == '/';

@@ -409,8 +409,9 @@ static bool shares_mount_namespace(uint32_t pid)
     char path[40];
     struct stat theirs, ours;
     (void)snprintf(path, sizeof path, "/proc/%u/ns/mnt", pid);
-    return pid != 0 && stat(path, &theirs) == 0 && stat("/proc/self/ns/mnt", &ours) == 0 &&
-           theirs.st_dev == ours.st_dev && theirs.st_ino == ours.st_ino;
+    if (pid == 0 || stat(path, &theirs) != 0 || stat("/proc/self/ns/mnt", &ours) != 0)
+        return false;
+    return theirs.st_dev == ours.st_dev && theirs.st_ino == ours.st_ino;
 }
 
 /* Admits version 0.2.0 clients that were connected before a live upgrade of a 0.2.0 mount.

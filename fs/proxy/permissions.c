@@ -257,8 +257,8 @@ static bool authorize_path(const struct access_user *u,
     }
     bool tree = whole && lock_name_is_tree(path);
     /* An implicit directory comes and goes with its locks, so it counts as missing. */
-    if (tree && !directory->is_implicit && (directory->perm & S_ISVTX) != 0 && u->uid != 0 &&
-        u->uid != directory->uid) {
+    bool is_sticky_tree = tree && !directory->is_implicit && (directory->perm & S_ISVTX) != 0;
+    if (is_sticky_tree && u->uid != 0 && u->uid != directory->uid) {
         *ret_why = "the directory has the sticky bit, so only its owner can lock the tree";
         return false;
     }
@@ -359,8 +359,8 @@ static bool has_privileged_field(const Hf__Command *c)
 
 bool proxy_allows_query(const Hf__Query *q)
 {
-    return q->base.n_unknown_fields == 0 && q->parent_id == 0 && q->file_id == 0 && !q->or_name &&
-           !is_outside_tree(q->path);
+    bool is_by_path = q->parent_id == 0 && q->file_id == 0 && !q->or_name;
+    return q->base.n_unknown_fields == 0 && is_by_path && !is_outside_tree(q->path);
 }
 
 bool proxy_allows_command(const Hf__Command *c, const char **ret_why)

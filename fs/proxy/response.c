@@ -55,16 +55,23 @@ static void blank(Hf__Node *node)
     node->blocker = NULL;
 }
 
+static bool must_hide_blocker_note(const struct access_user *u, const Hf__QueryReply *q)
+{
+    if (q->blocked_by == NULL || q->blocked_by->n_holds == 0 || q->n_nodes == 0)
+        return false;
+    if (q->blocked_by->holds[0]->uid == u->uid)
+        return false;
+    /* The directories above a lock in the queried tree have not been checked. */
+    return lock_name_is_tree(pack_bytes(q->nodes[0]->path)) ||
+           !proxy_user_may_read(u, q->blocked_by);
+}
+
 /* Remove what the user may not read from a response. Return: NULL, or an error message if the whole
  * response is denied. */
 static const char *
 filter(const struct access_user *u, enum proxy_awaited_what what, Hf__QueryReply *q)
 {
-    /* The directories above a lock in the queried tree have not been checked. */
-    if (q->blocked_by != NULL && q->blocked_by->n_holds > 0 && q->n_nodes > 0 &&
-        q->blocked_by->holds[0]->uid != u->uid &&
-        (lock_name_is_tree(pack_bytes(q->nodes[0]->path)) ||
-         !proxy_user_may_read(u, q->blocked_by)))
+    if (must_hide_blocker_note(u, q))
         q->blocked_by->holds[0]->note.len = 0;
     for (size_t i = 0; i < q->n_nodes; i++) {
         Hf__Node *node = q->nodes[i];
