@@ -209,8 +209,8 @@ struct inode *attr_file_inode(struct fs *fs,
     if (inode != NULL && (inode_has_path(inode) || !name_lock_hide_unlinked(fs, inode))) {
         struct inode *other = inode_free_lock_at(&fs->inodes, path);
         inode_ref(inode);
-        if (other != NULL && other->n_open > 0 && other->parent == directory && !other->is_moving &&
-            may_bind(fs, other, index, node))
+        bool is_open_here = other != NULL && other->n_open > 0 && other->parent == directory;
+        if (is_open_here && !other->is_moving && may_bind(fs, other, index, node))
             name_lock_bind_inode(fs, other, file_id);
         if (node != NULL && node->file->n_links > 1 && strcmp(inode->path, path) != 0)
             name_lock_forget_name(fs, inode);
@@ -245,9 +245,8 @@ is_shown_as_lease(struct fs *fs, const char *path, const Hf__Hold *hold, const H
 {
     struct inode *known = inode_of_lease(&fs->inodes, hold->token);
     uint64_t file_id = file != NULL ? file->id : 0;
-    if (hold->session_bound ||
-        (known != NULL && known->file_id != 0 && known->file_id != file_id) ||
-        lock_owners_keep_inode(fs, known, path))
+    bool has_other_file = known != NULL && known->file_id != 0 && known->file_id != file_id;
+    if (hold->session_bound || has_other_file || lock_owners_keep_inode(fs, known, path))
         return false;
     /* A shared lease survives another holder's unlink, which must not affect later descriptors. */
     if (known != NULL && hold->mode == LOCK_SHARED && name_lock_hide_unlinked(fs, known))

@@ -288,9 +288,11 @@ static void notify_missed(struct subscriptions *t)
 
 static bool covers(struct bytes prefix, struct bytes path)
 {
-    return prefix.size == 0 ||
-           (path.size >= prefix.size && memcmp(path.data, prefix.data, prefix.size) == 0 &&
-            (path.size == prefix.size || ((const char *)path.data)[prefix.size] == '/'));
+    if (prefix.size == 0)
+        return true;
+    if (path.size < prefix.size || memcmp(path.data, prefix.data, prefix.size) != 0)
+        return false;
+    return path.size == prefix.size || ((const char *)path.data)[prefix.size] == '/';
 }
 
 /* Deliver an event to the subscribers of `path` and its ancestors.  Those that also cover `but`

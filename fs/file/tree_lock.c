@@ -21,8 +21,9 @@ int tree_lock_child(struct fs *fs,
                     char **ret_path)
 {
     struct inode *directory = inode_get(&fs->inodes, parent);
-    if (strcmp(name, LOCK_COMPONENT_RESERVED) != 0 || parent == INODE_ROOT || directory == NULL ||
-        directory->type != S_IFDIR || cluster_lacks_tree_locks(fs))
+    bool is_subdirectory = parent != INODE_ROOT && directory != NULL && directory->type == S_IFDIR;
+    if (strcmp(name, LOCK_COMPONENT_RESERVED) != 0 || !is_subdirectory ||
+        cluster_lacks_tree_locks(fs))
         return inode_child(&fs->inodes, parent, name, ret_directory, ret_path);
     int r = path_join_any(directory->path, name, ret_path);
     if (r == 0 && ret_directory != NULL)

@@ -59,12 +59,17 @@ static bool is_rm(const struct fuse_request *r)
     return strcmp(process_name(r->fs->processes, fuse_request_process(r)), "rm") == 0;
 }
 
+static bool may_be_removing(const struct fuse_request *r)
+{
+    return kernel_call_may_remove((uint32_t)r->caller.pid) || is_rm(r);
+}
+
 /* All threads outside the daemon's PID namespace have the ID 0, so they cannot be marked.  The mount
  * does not renew their leases. */
 static bool can_continue(const struct fuse_request *r)
 {
     return fuse_request_waiting(r) && r->caller.pid != 0 && r->fs->leases.n_live > 0 &&
-           (kernel_call_may_remove((uint32_t)r->caller.pid) || is_rm(r));
+           may_be_removing(r);
 }
 
 /* Return whether the caller may release a live lease below the directory at `path`. */
@@ -76,9 +81,11 @@ static bool has_lease_below(const struct fuse_request *r, const char *path)
     size_t n = strlen(path);
     fuse_request_lineage(r, &caller);
     for (const struct lease *h = leases->by_token; h != NULL; h = h->hh.next) {
-        if (h->state != LEASE_LIVE || h->uid != r->caller.uid || h->n_successors == 0 ||
-            process_equal(h->successors[0], refused) ||
-            (n > 0 && (strncmp(h->at->path, path, n) != 0 || h->at->path[n] != '/')))
+        if (h->state != LEASE_LIVE || h->uid != r->caller.uid || h->n_successors == 0)
+            continue;
+        if (process_equal(h->successors[0], refused))
+            continue;
+        if (n > 0 && (strncmp(h->at->path, path, n) != 0 || h->at->path[n] != '/'))
             continue;
         if (leases_authorised(leases, h, r->caller.uid, &caller))
             return true;

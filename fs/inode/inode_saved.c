@@ -99,8 +99,9 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     struct inode *i = inode_get(r->table, m->number);
     if (m->kind == INODE_SAVED_WAIT) /* fs/wait/nodes.c restores it. */
         return true;
-    if (m->kind > INODE_FREE || (m->path.len > 0 && memchr(m->path.data, 0, m->path.len) != NULL) ||
-        (i != NULL && (m->number != INODE_ROOT || i->saved.place != 0)))
+    bool path_has_nul = m->path.len > 0 && memchr(m->path.data, 0, m->path.len) != NULL;
+    bool is_duplicate = i != NULL && (m->number != INODE_ROOT || i->saved.place != 0);
+    if (m->kind > INODE_FREE || path_has_nul || is_duplicate)
         return false;
     if (i != NULL) { /* inode_table_init() has already created the root. */
         set(i, m);
