@@ -89,6 +89,8 @@ metrics_fill(struct node *n, struct arena *arena, const struct listener_stats *l
         metric(s, arena, "log_contradicted", 1);
     if (v.led_ns != 0)
         metric(s, arena, "leader_heard_ms", (clock_mono_ns(clock_system()) - v.led_ns) / NS_PER_MS);
+    if (n->history.led_wall_ns != 0)
+        metric(s, arena, "leader_seen_wall_ms", n->history.led_wall_ns / NS_PER_MS);
     metric(s, arena, "stall_cpu_max_us", n->stall.cpu_max_ns / NS_PER_US);
     metric(s, arena, "requests_inflight", l->requests);
     metric(s, arena, "subscribers", l->subscribers);

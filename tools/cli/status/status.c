@@ -306,6 +306,16 @@ static void print_counts(const Hf__Counts *c)
     status_quotas_print(c);
 }
 
+static void print_stale_heading(const struct node_report *node)
+{
+    uint64_t seen_ms = health_metric(node->status, "leader_seen_wall_ms");
+    uint64_t now_ms = health_metric(node->status, "wall_clock_ms");
+    char age[32];
+    print_wrapped("the last state known to %s, which may be stale (age: %s):", node->address,
+                  seen_ms != 0 && seen_ms <= now_ms ? text_of_duration(now_ms - seen_ms, age)
+                                                    : "unknown");
+}
+
 static void print_warnings(const json_t *problems)
 {
     for (size_t i = 0; i < json_array_size(problems); i++) {
@@ -358,7 +368,7 @@ print_status_text(const struct cli *cli, const struct nodes_report *s, const jso
         print_standbys(top);
     health_print_level(s);
     if (top->status->counts != NULL && (top->status->leader_id == 0 || !s->majority))
-        print_wrapped("the last state known to %s, which may be stale:", top->address);
+        print_stale_heading(top);
     if (top->status->counts != NULL)
         print_counts(top->status->counts);
     print_mount(cli);
