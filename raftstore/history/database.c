@@ -42,8 +42,6 @@ static const char schema[] =
 
 /* These additions keep the file usable for version 0.6.0.  `stale_jobs` is described in jobs.c. */
 static const char additions[] = "INSERT OR IGNORE INTO usage VALUES (6, 0);"
-                                "CREATE TABLE IF NOT EXISTS outages("
-                                "  stamp INTEGER PRIMARY KEY, duration);"
                                 "CREATE TEMP TABLE stale_jobs(path PRIMARY KEY);"
                                 "CREATE TEMP TRIGGER job_removed AFTER DELETE ON jobs BEGIN"
                                 "  DELETE FROM stale_jobs WHERE path = old.path;"
@@ -156,6 +154,7 @@ static bool open_file(struct history_db *d)
     if (format > FORMAT) /* Keep the file for the version that wrote it. */
         check(d, SQLITE_CANTOPEN);
     exec(d, additions);
+    outages_create(d, format != 0);
     sqlite3_stmt *s =
         DB_QUERY(d, "SELECT log_index, stamp FROM position WHERE incarnation = ?", {incarnation});
     if (db_row(d, s))

@@ -231,9 +231,9 @@ void history_add_clock(struct history *h, uint64_t index, uint64_t stamp_ns, uin
     history_add(h, index, &(struct lock_record){.start_ns = stamp_ns, .end_ns = wall_ns});
 }
 
-void history_add_outage(struct history *h, uint64_t index, uint64_t duration_ms)
+void history_add_outage(struct history *h, uint64_t index, uint64_t stamp_ns, uint64_t duration_ms)
 {
-    history_add(h, index, &(struct lock_record){.run_ms = duration_ms});
+    history_add(h, index, &(struct lock_record){.end_ns = stamp_ns, .run_ms = duration_ms});
 }
 
 void history_advance(struct history *h, struct history_position to)

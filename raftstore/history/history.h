@@ -97,8 +97,8 @@ void history_stop(struct history *h);
 /* Add a record of log entry `index`, or the wall-clock time that the entry announces. */
 void history_add(struct history *h, uint64_t index, const struct lock_record *record);
 void history_add_clock(struct history *h, uint64_t index, uint64_t stamp_ns, uint64_t wall_ns);
-/* Add an outage that ended when the last logged clock was read. */
-void history_add_outage(struct history *h, uint64_t index, uint64_t duration_ms);
+/* Add an outage that ended at the cluster time `stamp_ns`. */
+void history_add_outage(struct history *h, uint64_t index, uint64_t stamp_ns, uint64_t duration_ms);
 
 /* Report that all records up to this position have been added. */
 void history_advance(struct history *h, struct history_position to);

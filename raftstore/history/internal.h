@@ -193,7 +193,10 @@ void jobs_report(struct history_db *d, struct history_task *task);
 
 /* outages.c */
 
-void outages_add(struct history_db *d, uint64_t stamp_ns, uint64_t duration_ns);
+/* Create the table if the file lacks it.  @is_upgrade: an earlier version may have written the file. */
+void outages_create(struct history_db *d, bool is_upgrade);
+void outages_add(struct history_db *d, uint64_t stop_ns, uint64_t duration_ns);
+void outages_import(struct history_db *d, const Hf__History *page);
 /* Set `spans_outage` and `may_be_lost` of a record that has cluster times. */
 void outages_mark(struct history_db *d, Hf__HoldRecord *m);
 

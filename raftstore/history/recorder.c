@@ -133,8 +133,7 @@ void recorder_write(struct history_db *d, const struct history_task *task)
         if (item->index <= d->stored.index)
             continue;
         if (item->record.token == 0 && item->record.run_ms != 0)
-            outages_add(d, DB_RUN(d, "SELECT max(stamp) FROM clocks", {0}),
-                        item->record.run_ms * NS_PER_MS);
+            outages_add(d, item->record.end_ns, item->record.run_ms * NS_PER_MS);
         else if (item->record.token == 0)
             wall_clock_add(d, item->record.start_ns, item->record.end_ns);
         else if (item->record.token == RECORD_TOKEN_WAIT)
@@ -173,8 +172,7 @@ void recorder_import(struct history_db *d, struct history_task *task)
     const Hf__Query *q = &task->query;
     for (size_t i = 0; i + 1 < page->n_clocks; i += 2)
         wall_clock_add(d, page->clocks[i], page->clocks[i + 1]);
-    for (size_t i = 0; i + 1 < page->n_outages; i += 2)
-        outages_add(d, page->outages[i], page->outages[i + 1]);
+    outages_import(d, page);
     for (size_t i = 0; i < page->n_records; i++)
         import_record(d, &task->arena, page->records[i]);
     if (page->n_records > 0 || q->token != 0)

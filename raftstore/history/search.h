@@ -61,7 +61,7 @@ bool search_period_is_smaller(struct history_search *s, uint64_t n_max);
 /* Set the totals of the page (summary.c). */
 void summary_list(struct history_search *s);
 
-/* Set the outages of the page (outages.c).  Another node gets each stamp and duration instead. */
+/* Set the outages of the page (outages.c).  Another node gets the columns of each row instead. */
 void outages_list(const struct history_search *s);
 
 #endif

@@ -142,10 +142,10 @@ static void on_check(uv_check_t *check)
     listener_serve_deferred(n->listener);
     (void)uv_idle_stop(&n->awake); /* Cannot fail. */
     node_deliver_deferred(n);
+    node_outage_turn(n);
     if (node_is_alive(n))
         flush_replica(n);
     node_history_serve(n);
-    node_outage_turn(n);
     stream_hub_flush(&n->hub);
     write_log(n);
     node_trust_enforce(n);

@@ -60,8 +60,7 @@ void node_history_effects(struct node *n,
     bool has_clock = (command->op == LOCK_OP_TERM_START || command->op == LOCK_OP_TICK) &&
                      command->mtime_ns != 0;
     h->stamp_ns = command->stamp_ns;
-    if (has_clock && command->op == LOCK_OP_TERM_START)
-        node_outage_term_started(n, command);
+    node_outage_applied(n, command);
     if (has_clock)
         h->logged_offset_ns = (int64_t)(command->mtime_ns - command->stamp_ns);
     if (h->history == NULL)
@@ -69,7 +68,7 @@ void node_history_effects(struct node *n,
     if (has_clock)
         history_add_clock(h->history, index, command->stamp_ns, command->mtime_ns);
     if (command->op == LOCK_OP_TICK && command->run_ms != 0)
-        history_add_outage(h->history, index, command->run_ms);
+        history_add_outage(h->history, index, command->stamp_ns, command->run_ms);
     for (size_t i = 0; i < effects->n_records; i++) {
         const struct lock_record *r = &effects->records[i];
         progress_step(&n->progress);

@@ -51,9 +51,11 @@ struct node_history {
     int64_t logged_offset_ns; /* Wall clock minus cluster time, according to the log. */
     uint64_t led_wall_ns;     /* When this node last had a leader; 0 = unknown. */
     uint64_t saved_wall_ns;   /* The last such time that was stored. */
-    uint64_t led_term;        /* The term of that leader. */
+    uint64_t led_term;        /* The term at the last turn of the event loop. */
     uint64_t turn_mono_ns;    /* The last turn of the event loop. */
-    uint64_t stale_mono_ns;   /* Until then, that leader may be gone without this node knowing. */
+    uint64_t stale_mono_ns;   /* Until then, the leader may be gone without this node knowing. */
+    uint64_t term_stamp_ns;   /* Cluster time at the start of the last applied term. */
+    int64_t paused_ns;        /* How long cluster time paused before it; 0 once that is logged. */
     uint64_t outage_ms;       /* An outage that this leader has yet to log. */
     Hf__History *page;        /* The result that node_history_respond() is about to send. */
     struct node_history_queries queries;
@@ -107,8 +109,8 @@ void node_history_copy_receive(struct node *n, uint64_t from, const Hf__HistoryC
 
 void node_outage_start(struct node *n);
 /* Call before `logged_offset_ns` is updated for the command. */
-void node_outage_term_started(struct node *n, const struct lock_command *c);
-/* Call once per turn of the event loop. */
+void node_outage_applied(struct node *n, const struct lock_command *c);
+/* Call once per turn of the event loop, before the replica is flushed. */
 void node_outage_turn(struct node *n);
 
 /* node_job_metrics.c */

@@ -2,7 +2,7 @@
  *
  * The log cannot tell an idle cluster from one that is down.  Each node therefore notes when it last
  * had a leader, and keeps that time across restarts as the modification time of an empty file.  Only
- * a new leader logs its measurement, so all nodes record the same outages. */
+ * a leader logs its measurement, so all nodes record the same outages. */
 #include "raftstore/node/node_internal.h"
 
 #include "raftstore/store/store_files.h"
@@ -54,16 +54,37 @@ static void save(struct node *n)
     free(path);
 }
 
-void node_outage_term_started(struct node *n, const struct lock_command *c)
+static void on_term_start(struct node *n, const struct lock_command *c)
 {
     struct node_history *h = &n->history;
+    int64_t unseen_ns = (int64_t)(clock_wall_ns(n->clock) - h->led_wall_ns);
+    /* An outage continues if the previous leader has failed before logging it. */
+    if (h->paused_ns <= (int64_t)OUTAGE_MIN_NS ||
+        h->term_stamp_ns + (uint64_t)h->logged_offset_ns <= h->led_wall_ns)
+        h->paused_ns = 0;
+    h->paused_ns += h->logged_offset_ns != 0
+                        ? (int64_t)(c->mtime_ns - c->stamp_ns) - h->logged_offset_ns
+                        : unseen_ns;
+    h->term_stamp_ns = c->stamp_ns;
     if (n->state != RAFT_LEADER || c->term != replica_view(n->replica).term || h->led_wall_ns == 0)
         return;
-    int64_t outage_ns = (int64_t)(clock_wall_ns(n->clock) - h->led_wall_ns);
     /* While cluster time advanced, there was a leader, even if this node did not see it. */
-    if (h->logged_offset_ns != 0)
-        outage_ns = MIN(outage_ns, (int64_t)(c->mtime_ns - c->stamp_ns) - h->logged_offset_ns);
+    int64_t unready_ns = (int64_t)(node_cluster_now_ns(n) - c->stamp_ns);
+    int64_t outage_ns = MIN(unseen_ns, h->paused_ns + unready_ns);
     h->outage_ms = outage_ns > (int64_t)OUTAGE_MIN_NS ? (uint64_t)outage_ns / NS_PER_MS : 0;
+    node_wake(n);
+}
+
+void node_outage_applied(struct node *n, const struct lock_command *c)
+{
+    struct node_history *h = &n->history;
+    bool is_outage = c->op == LOCK_OP_TICK && c->run_ms != 0;
+    if (is_outage || c->stamp_ns - h->term_stamp_ns > OUTAGE_MIN_NS)
+        h->paused_ns = 0;
+    if (is_outage && h->led_wall_ns != 0 && h->logged_offset_ns != 0)
+        h->led_wall_ns = MAX(h->led_wall_ns, c->stamp_ns + (uint64_t)h->logged_offset_ns);
+    if (c->op == LOCK_OP_TERM_START && c->mtime_ns != 0)
+        on_term_start(n, c);
 }
 
 void node_outage_turn(struct node *n)
@@ -72,22 +93,24 @@ void node_outage_turn(struct node *n)
     if (!node_is_alive(n))
         return;
     struct replica_view v = replica_view(n->replica);
-    uint64_t now_ns = clock_mono_ns(n->clock);
-    /* After a stall, a node still names its old leader until its election timer expires. */
-    if (h->turn_mono_ns != 0 && now_ns - h->turn_mono_ns > OUTAGE_MIN_NS)
-        h->stale_mono_ns = now_ns + OUTAGE_MIN_NS;
-    h->turn_mono_ns = now_ns;
-    if (now_ns < h->stale_mono_ns && v.term == h->led_term)
-        return;
-    if (v.state == RAFT_LEADER ? !v.ready : v.leader_id == 0)
-        return;
-    if (h->outage_ms != 0 && lock_level(replica_table(n->replica)) >= LOCK_LEVEL_HISTORY) {
+    uint64_t now_ns = clock_mono_ns(n->clock), wall_ns = clock_wall_ns(n->clock);
+    bool has_leader = v.state == RAFT_LEADER ? v.ready : v.leader_id != 0;
+    bool has_stalled = h->turn_mono_ns != 0 && now_ns - h->turn_mono_ns > OUTAGE_MIN_NS;
+    /* If another leader has served during the stall, this entry is never committed. */
+    if (has_stalled)
+        h->outage_ms = MAX(h->outage_ms, (now_ns - h->turn_mono_ns) / NS_PER_MS);
+    if (v.ready && h->outage_ms != 0 && lock_level(replica_table(n->replica)) >= LOCK_LEVEL_HISTORY)
         replica_log_outage(n->replica, now_ns, h->outage_ms);
-        node_wake(n);
-    }
+    if (has_stalled || !has_leader || v.term != h->led_term)
+        h->stale_mono_ns = now_ns + OUTAGE_MIN_NS;
     h->outage_ms = 0;
+    h->turn_mono_ns = now_ns;
     h->led_term = v.term;
-    h->led_wall_ns = clock_wall_ns(n->clock);
+    /* The next leader needs the start of an outage until it is logged or this leader has lasted. */
+    bool is_unlogged = h->led_wall_ns != 0 && wall_ns > h->led_wall_ns + OUTAGE_MIN_NS;
+    if (!has_leader || (is_unlogged && now_ns < h->stale_mono_ns))
+        return;
+    h->led_wall_ns = wall_ns;
     if (h->history != NULL && !is_saving && h->led_wall_ns - h->saved_wall_ns >= SAVE_NS)
         save(n);
 }

@@ -105,6 +105,7 @@ def main(t):
     never -= {("record", "stopped"), ("record", "downgraded")}  # case_history.py checks these.
     # case_history_outage.py checks these.
     never -= {("outage", "from"), ("outage", "to"), ("record", "spans_outage"), ("record", "may_be_lost")}
+    never -= {(shape, "outages_since") for shape in SHAPES}
     never -= {(shape, name) for shape in SHAPES if shape.startswith("member ") for name in SHAPES[shape]}
     never -= {(shape, name) for shape in MACHINES for name in SHAPES[shape]}
     equal(sorted(never), [], "fields that were never seen")

@@ -163,6 +163,12 @@ static void add_outages(struct history_listing *l, const Hf__History *page)
     for (size_t i = 0; i + 1 < page->n_outages; i += 2) {
         char from[32], to[32], duration[32];
         uint64_t from_ns = page->outages[i], to_ns = page->outages[i + 1];
+        if (from_ns == 0) {
+            buf_printf(&l->outages, "Outages before the upgrade at %s are unknown.\n",
+                       text_of_time(to_ns / NS_PER_MS, to));
+            json_set(l->result, "outages_since", instant_json(to_ns));
+            continue;
+        }
         buf_printf(&l->outages, "Outage from %s until %s: no leader for %s.\n",
                    text_of_time(from_ns / NS_PER_MS, from), text_of_time(to_ns / NS_PER_MS, to),
                    text_of_duration((to_ns - from_ns) / NS_PER_MS, duration));

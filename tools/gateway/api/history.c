@@ -164,8 +164,13 @@ static void add_gaps(struct buf *o, const Hf__History *page)
 
 static void add_outages(struct buf *o, const Hf__History *page)
 {
+    size_t n = page->n_outages;
+    if (n >= 2 && page->outages[n - 2] == 0) { /* The outages of this period are unknown. */
+        json_add_instant(o, "outages_since", page->outages[n - 1] / NS_PER_MS);
+        n -= 2;
+    }
     json_open_list(o, "outages");
-    for (size_t i = 0; i + 1 < page->n_outages; i += 2) {
+    for (size_t i = 0; i + 1 < n; i += 2) {
         json_open_object(o, NULL);
         json_add_instant(o, "from", page->outages[i] / NS_PER_MS);
         json_add_instant(o, "to", page->outages[i + 1] / NS_PER_MS);
