@@ -28,6 +28,7 @@ OK = "status=0"
 QUORUM = "(quorum|no leader|voters are unreachable)" + FAILS
 MOUNT = "not (on )?a Holdfast mount.*mount (it|the file system)" + FAILS
 DENIED = "(not authorized|not writable|not readable|Permission denied|root)" + FAILS
+OUTAGE = r"Outage from [^\n]*: no leader for \d"
 HELD = "keeper.*" + OK
 
 # A row with LOCK runs with a name, a path and a path in a subdirectory.  The owner "keeper" holds LOCK with TOKEN.
@@ -36,13 +37,13 @@ COMMANDS = [
     Row("show LOCK", QUORUM, MOUNT, DENIED, HELD),
     Row("top --once LOCK", QUORUM, MOUNT, DENIED, HELD),
     Row("events LOCK", QUORUM, MOUNT, "not authorized", "following"),
-    Row("history LOCK", QUORUM, MOUNT, DENIED, "held.*" + OK),
+    Row("history LOCK", QUORUM, MOUNT, DENIED, rf"\*held.*{OUTAGE}.*spans an outage.*{OK}"),
     Row("acquire LOCK-free", QUORUM, MOUNT, DENIED, OK),
     Row("renew LOCK --token TOKEN", QUORUM, MOUNT, DENIED, OK),
     Row("release LOCK --token TOKEN", QUORUM, MOUNT, DENIED, OK),
     Row("break LOCK --token TOKEN", QUORUM, MOUNT, DENIED, OK),
     Row("run LOCK-free -- true", QUORUM, MOUNT, DENIED, OK),
-    Row("status", "quorum.*stale" + FAILS, MOUNT, "leader", OK),
+    Row("status", r"quorum.*stale\s\(age:\s\d" + FAILS, MOUNT, "leader", OK),
     Row("doctor --mount /locks", QUORUM, "not checked.*" + MOUNT, "root", r"\A(?!.*no quorum)"),
     Row("cluster level", "no response", MOUNT, DENIED, OK),
     Row("cluster invite mount", OK, OK, DENIED, OK),  # The node stores a join token locally.
@@ -65,7 +66,8 @@ PAGES = [
     Row("#/", "no quorum.*locks are unknown", "locks held\n", "permission.*unknown", "locks held\n"),
     Row("#/gpu/", "no quorum.*locks are unknown", "3 locks held\n", "permission", "3 locks held\n"),
     Row("#/gpu/0", "no quorum.*lock is unknown", "keeper", "permission to view this lock", "keeper"),
-    Row("#/?history=hour", "no quorum.*Cannot load", "gpu/", "permission", "gpu/"),
+    Row("#/?history=hour", "no quorum.*Cannot load", "gpu/.*as of", "holds that you have permission",
+        "gpu/.*" + OUTAGE),
 ]
 FALSE_CLAIM = r"\b(0|No) locks (are )?held|held: 0|is not held|mount (at )?\S+ does not respond|all is well"
 PREFIXES = {"no_permission": "setpriv --reuid 65534 --regid 65534 --clear-groups",

@@ -35,6 +35,7 @@ export async function loadTimeline(path, period, search, signal) {
       for (const hold of page.records) data.holds.set(hold.token, hold);
       for (const gap of page.gaps) data.gaps.set(`${gap.reason} ${gap.share} ${gap.from}`, gap);
       data.outages ??= page.outages;
+      data.outagesSince ??= instant(page.outages_since);
       data.completeSince = Math.max(data.completeSince, instant(page.complete_since));
     });
     if (to) data.gaps.set(`unloaded ${share}`, { reason: "unloaded", share, from: null, to });

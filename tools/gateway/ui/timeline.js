@@ -276,7 +276,7 @@ export class Timeline {
         {},
         make("span", { text: fullTime(instant(hold.start)) }),
         make("span", { text: duration(runTime(hold)) }),
-        withText("span", resultOf(hold), { class: hold.failed ? "wrong" : "" }),
+        withText("span", resultOf(hold), { class: mayHaveFailed(hold) ? "wrong" : "" }),
         withText("span", whoAndHostOf(hold) + (hold.lock_id === this.#route.path ? "" : `, as ${hold.lock_id}`)),
       );
     const more = make("li", { class: "soft", text: "Select a shorter period for earlier runs." });
@@ -284,7 +284,7 @@ export class Timeline {
   }
 
   #draw() {
-    const { jobs, gaps, outages, completeSince } = this.#data;
+    const { jobs, gaps, outages, outagesSince, completeSince } = this.#data;
     const rows = rowsOf(this.#data),
       shown = rows.slice(0, jobs.size + ROWS_MAX);
     const focused = document.activeElement?.dataset.token;
@@ -302,7 +302,11 @@ export class Timeline {
     );
     const nHidden = rows.length - shown.length;
     const rest = nHidden > 0 ? `${nHidden} more locks are not shown: search for one. ` : "";
-    const none = rows.length === 0 ? "No matching holds are recorded for this period. " : "";
-    say(find("timeline-state"), `${none}${rest}The history is complete since ${fullTime(completeSince)}.`);
+    // The gateway omits the holds that the user may not read, so an empty result does not prove that there are none.
+    const none = rows.length === 0 ? "This period has no matching holds that you have permission to view. " : "";
+    // The second time shows the age of a page that is paused.
+    const range = `The history is complete since ${fullTime(completeSince)}, as of ${fullTime(now())}.`;
+    const unknown = outagesSince ? ` Outages before the upgrade at ${fullTime(outagesSince)} are unknown.` : "";
+    say(find("timeline-state"), `${none}${rest}${range}${unknown}`);
   }
 }
