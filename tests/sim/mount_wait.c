@@ -30,15 +30,15 @@ static bool has_waited(const struct process *p, uint64_t ms)
 static bool had_fault(const struct process *p)
 {
     const struct mount *m = p->mount;
-    return outage_is_fault(m->site.world, p->call.outage_ms) ||
-           mount_incidents(m).n_busy != p->opened.n_busy;
+    return outage_is_fault(p->call.outage_ms) || mount_incidents(m).n_busy != p->opened.n_busy;
 }
 
 /* Without a quorum, an open fails at its deadline, or after `timeout=` if it has not yet queued. */
 static bool may_time_out(const struct process *p)
 {
     const struct mount *m = p->mount;
-    return (has_waited(p, p->wait.ms) || has_waited(p, m->options.timeout_ms - 1)) && had_fault(p);
+    return (has_waited(p, p->wait.ms) || has_waited(p, m->options.timeout_ms - 1)) &&
+           (had_fault(p) || outage_lacks_quorum(m->site.world));
 }
 
 static bool has_cause(const struct process *p, int error)

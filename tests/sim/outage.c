@@ -108,9 +108,16 @@ uint64_t outage_delay_ms(const struct world *w, unsigned client)
     return (ns + ns / 256) / MS + 1; /* The client's clock can be fast. */
 }
 
-bool outage_is_fault(const struct world *w, uint64_t delay_ms)
+bool outage_is_fault(uint64_t delay_ms)
 {
-    return delay_ms * MS > REQUEST_NS + 2 * SAMPLE_NS || count_faults(w) != w->service.n_faults;
+    return delay_ms * MS > REQUEST_NS + 2 * SAMPLE_NS;
+}
+
+bool outage_lacks_quorum(struct world *w)
+{
+    const struct node *leader = check_leader_ready(w);
+    return leader == NULL || serving_nodes(w, leader) == 0 ||
+           w->now_ns <= w->service.since_ns + 2 * SAMPLE_NS;
 }
 
 void outage_check_session_loss(struct world *w, unsigned client, uint64_t ttl_ms)

@@ -14,9 +14,10 @@ void outage_forget(struct world *w, unsigned client);
 bool outage_may_expire(const struct world *w, unsigned client, uint64_t ttl_ms);
 /* Return the longest time for which faults can have delayed a request that is still pending. */
 uint64_t outage_delay_ms(const struct world *w, unsigned client);
-/* Return true if a result of outage_delay_ms() exceeds that of a healthy cluster, or if a fault
- * is too recent to show in it. */
-bool outage_is_fault(const struct world *w, uint64_t delay_ms);
+/* Return true if a result of outage_delay_ms() exceeds that of a healthy cluster. */
+bool outage_is_fault(uint64_t delay_ms);
+/* Return true if no leader has a quorum, or if the quorum is at most two samples old. */
+bool outage_lacks_quorum(struct world *w);
 /* Fail the run unless faults explain why the client has no valid session now. */
 void outage_check_session_loss(struct world *w, unsigned client, uint64_t ttl_ms);
 
