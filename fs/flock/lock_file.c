@@ -60,6 +60,19 @@ static struct inode *directory_inode(struct fs *fs, uint64_t id)
     return lease != NULL ? lease : inode_get(&fs->inodes, id);
 }
 
+/* Return a reference to the inode of a name, or NULL if a file has the name.  That file's inode must
+ * stay at the path, because an unlink or a rename relies on what the kernel has just looked up. */
+static struct inode *name_inode(struct fs *fs, const struct target *name)
+{
+    struct inode *directory = directory_inode(fs, name->parent_id);
+    if (directory == NULL)
+        return inode_free_lock(&fs->inodes, name->path);
+    const struct inode *i = inode_free_lock_at(&fs->inodes, name->path);
+    bool is_file = i != NULL && i->file_id != 0 && i->n_links > 0;
+    return is_file && i->parent == directory ? NULL
+                                             : inode_name(&fs->inodes, directory, name->path);
+}
+
 struct lock_file *lock_file_get(struct fs *fs, const struct target *target)
 {
     struct lock_file *f = lock_file_find(fs, target);
@@ -72,10 +85,7 @@ struct lock_file *lock_file_get(struct fs *fs, const struct target *target)
     f->path = xstrdup(target->path);
     f->file_id = target->file_id;
     f->fs = fs;
-    struct inode *directory = f->file_id == 0 ? directory_inode(fs, target->parent_id) : NULL;
-    if (f->file_id == 0)
-        f->inode = directory != NULL ? inode_name(&fs->inodes, directory, f->path)
-                                     : inode_free_lock(&fs->inodes, f->path);
+    f->inode = f->file_id == 0 ? name_inode(fs, target) : NULL;
     TAILQ_INIT(&f->retry);
     HASH_ADD_KEYPTR(hh, fs->lock_files, f->key, size, f);
     return f;

@@ -105,6 +105,7 @@ foreach name, args : {
   'sim-quick-waits': ['--seeds', '2-3', '--waits'],
   'sim-quick-deadline-during-restart': ['--seeds', '314-314', '--waits'],
   'sim-quick-interrupted-last-attempt': ['--seeds', '2225-2225', '--waits'],
+  'sim-quick-unlink-beside-new-waiter': ['--seeds', '12700157-12700157', '--waits'],
   'sim-quick-bound-under-other-name': ['--seeds', '8000860-8000860', '--waits'],
   'sim-quick-jobs': ['--seeds', '1-10', '--jobs'],
   'sim-quick-child-of-second-loss': ['--seeds', '76-76', '--jobs'],
