@@ -69,7 +69,7 @@ char process_state(uint32_t tid)
 
 uint32_t process_leader_of(uint32_t tid)
 {
-    return (uint32_t)proc_status_number(tid, "Tgid", 10, 0);
+    return (uint32_t)strtoul(proc_caller_value(tid, "Tgid"), NULL, 10);
 }
 
 uint32_t process_parent_of(uint32_t pid)

@@ -1,4 +1,4 @@
-/* Unit tests of fs/sys/process.c and fs/core/owner_id.c, with real processes. */
+/* Unit tests of fs/sys/process.c, fs/sys/open_files.c and fs/core/owner_id.c, with real processes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include <errno.h>
+#include <grp.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -15,12 +16,17 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "fs/core/owner_id.h"
+#include "fs/sys/open_files.h"
 #include "fs/sys/process.h"
+#include "raftstore/base/proc.h"
+#include "raftstore/base/process_tree.h"
+#include "tests/unit/support/support.h"
 
 static struct process_table *table;
 
@@ -123,6 +129,100 @@ static void test_thread_maps_to_its_process(void **state)
     assert_int_equal(pthread_create(&thread, NULL, thread_main, &id), 0);
     assert_int_equal(pthread_join(thread, NULL), 0);
     assert_true(process_equal(id, self()));
+}
+
+static void *identify_repeatedly(void *arg)
+{
+    struct process_id *ids = arg;
+    uint32_t tid = (uint32_t)syscall(SYS_gettid);
+    ids[0] = process_of_thread(table, tid);
+    ids[1] = process_of_thread(table, tid);
+    ids[2] = process_of_thread(table, tid + (1u << 30)); /* An unused ID with the same hint. */
+    return NULL;
+}
+
+static void test_remembered_process_of_a_thread_is_verified(void **state)
+{
+    pthread_t thread;
+    struct process_id ids[3];
+    (void)state;
+    assert_int_equal(pthread_create(&thread, NULL, identify_repeatedly, ids), 0);
+    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_true(process_equal(ids[0], self()));
+    assert_true(process_equal(ids[1], self()));
+    assert_int_equal(ids[2].pid, 0);
+}
+
+static void test_umask_is_read_once_for_each_request(void **state)
+{
+    uint32_t tid = (uint32_t)getpid();
+    mode_t original = umask(027);
+    (void)state;
+    proc_set_caller(tid);
+    assert_int_equal(process_leader_of(tid), tid);
+    (void)umask(077);
+    assert_int_equal(open_files_umask(tid), 027);
+    proc_set_caller(tid);
+    assert_int_equal(open_files_umask(tid), 077);
+    proc_set_caller(0);
+    (void)umask(0);
+    assert_int_equal(open_files_umask(tid), 0);
+    (void)umask(original);
+    assert_int_equal(open_files_umask(tid), original);
+}
+
+static void test_status_of_another_process_does_not_replace_the_callers(void **state)
+{
+    uint32_t tid = (uint32_t)getpid();
+    struct child c = spawn();
+    (void)state;
+    proc_set_caller(tid);
+    assert_int_equal(process_leader_of(tid), tid);
+    assert_int_equal(process_leader_of((uint32_t)c.pid), c.pid);
+    assert_int_equal(process_leader_of(tid), tid);
+    assert_int_equal(open_files_umask(0x7ffffff0u), 022);
+    proc_set_caller(0);
+    reap(c);
+}
+
+static void test_pending_signals_are_current_during_a_request(void **state)
+{
+    uint32_t tid = (uint32_t)getpid();
+    sigset_t set;
+    (void)state;
+    (void)sigemptyset(&set);
+    (void)sigaddset(&set, SIGURG); /* Its default action is to ignore it. */
+    assert_int_equal(pthread_sigmask(SIG_BLOCK, &set, NULL), 0);
+    proc_set_caller(tid);
+    assert_int_equal(process_leader_of(tid), tid);
+    assert_int_equal(raise(SIGURG), 0);
+    assert_int_equal(proc_status_number(tid, "SigPnd", 16, 0), 1u << (SIGURG - 1));
+    proc_set_caller(0);
+    assert_int_equal(pthread_sigmask(SIG_UNBLOCK, &set, NULL), 0);
+}
+
+static void test_groups_are_complete_or_unknown(void **state)
+{
+    enum { MANY = 1000 };
+    gid_t original[MANY], groups[MANY], found[MANY];
+    uint32_t tid = (uint32_t)getpid();
+    int n = getgroups(MANY, original);
+    (void)state;
+    assert_int_equal(open_files_groups(0, MANY, found), -1);
+    assert_int_equal(open_files_groups(0x7ffffff0u, MANY, found), -1);
+    for (unsigned i = 0; i < MANY; i++)
+        groups[i] = 10000 + i;
+    if (n < 0 || setgroups(MANY, groups) < 0)
+        SKIP("only root can change its groups");
+    assert_int_equal(open_files_groups(tid, MANY, found), -1); /* The line exceeds 4 KiB. */
+    assert_int_equal(setgroups(3, groups), 0);
+    assert_int_equal(open_files_groups(tid, 2, found), -1);
+    memset(found, 0, sizeof found);
+    assert_int_equal(open_files_groups(tid, 3, found), 3);
+    assert_memory_equal(found, groups, 3 * sizeof groups[0]);
+    assert_int_equal(setgroups(0, NULL), 0);
+    assert_int_equal(open_files_groups(tid, MANY, found), 0);
+    assert_int_equal(setgroups((size_t)n, original), 0);
 }
 
 /* Report the thread id and wait to be killed. */
@@ -497,6 +597,12 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_own_process_is_identified, setup, teardown),
         cmocka_unit_test_setup_teardown(test_unknown_process_is_not_found, setup, teardown),
         cmocka_unit_test_setup_teardown(test_thread_maps_to_its_process, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_remembered_process_of_a_thread_is_verified, setup,
+                                        teardown),
+        cmocka_unit_test(test_umask_is_read_once_for_each_request),
+        cmocka_unit_test(test_status_of_another_process_does_not_replace_the_callers),
+        cmocka_unit_test(test_pending_signals_are_current_during_a_request),
+        cmocka_unit_test(test_groups_are_complete_or_unknown),
         cmocka_unit_test_setup_teardown(test_process_outlives_its_main_thread, setup, teardown),
         cmocka_unit_test_setup_teardown(test_process_exit_is_detected, setup, teardown),
         cmocka_unit_test_setup_teardown(test_reparenting_is_detected, setup, teardown),
