@@ -77,6 +77,15 @@ def grant_in_flight_does_not_end_the_gap(t):
     check(not found["gap_over"] and found["gap_ms"] >= 2000, found)
 
 
+def threads_run_as_the_given_user(t, mounts):
+    options = ["--threads-of", "65534", "--clients", "4", "wait"]
+    os.chmod(t.directory, 0o755)
+    found = load(t, "handovers_per_s", *options, "handoff", *(f"{mount}/.wait=30s" for mount in mounts))
+    equal((found["errors"], found["overlaps"]), (0, 0), f"errors and double holders of threads: {found}")
+    found = json.loads(run(t, "--seconds", "1", *options, "cycle", t.directory).stdout)
+    equal(found["error"], "acquire: Permission denied", "the error in a directory of root")
+
+
 def every_interface_is_measured(t, silence):
     c = t.cluster(3).start()
     nodes = [n.client_address for n in c.nodes.values()]
@@ -94,6 +103,7 @@ def every_interface_is_measured(t, silence):
         verify(t, "handovers_per_s", "flock", "handoff", mounts)
         verify(t, "cycles_per_s", "reopen", "cycle", mounts)
         verify(t, "handovers_per_s", "reopen", "handoff", mounts)
+        threads_run_as_the_given_user(t, mounts)
     load(t, "entry_p50_us", "disk", "sync", t.directory)
     # The benchmark releases its locks.
     wait_for("the locks to be released", 60, lambda: c.wait_leader().status()["locks"] == 0)

@@ -38,7 +38,7 @@ class Running:
         self.targets = targets
         self.pids = pids  # Lists all processes: nodes, mounts and gateways.
         self.leader = leader  # Returns the leader's lib.Process.  None for a leaderless service.
-        self.enter = enter or []  # Command prefix to enter the service's namespaces.
+        self.enter = enter or []  # Command prefix to enter the service's namespaces or directory.
 
 
 def family(processes: list[Any]) -> list[int]:
@@ -70,20 +70,25 @@ def with_leader(processes: list[Any], addresses: list[str], leads: Callable[[str
 def holdfast(t: Any, way: str, _at_end: Endings, mounts: int = MOUNTS, directories: int = 0) -> Running:
     """With `directories`, the targets are that many directories, spread over the mounts."""
     c = t.cluster(NODES).start()
+    enter = []
     if way == "native":
         targets = [n.client_address for n in c.nodes.values()]
     elif way == "http":
         gateways = [Gateway(c, str(i)).wait_ready() for i in range(NODES)]
         targets = [f"{g.host}:{g.port}" for g in gateways]
+    elif way == "wait":
+        # The clients run as an ordinary user, who may lack access to the parent directories.
+        os.chmod(t.directory, 0o755)
+        enter = ["env", "-C", t.directory]
+        targets = [os.path.relpath(c.mount(f"m{i}", options="").path(".wait=30s"), t.directory)
+                   for i in range(mounts)]
     else:
         targets = [c.mount(f"m{i}", options="").dir for i in range(mounts)]
-    if way == "wait":
-        targets = [os.path.join(target, ".wait=30s") for target in targets]
     if directories:
         targets = [os.path.join(targets[i % mounts], f"d{i}") for i in range(directories)]
         for target in targets:
             os.mkdir(target)
-    return Running(targets, lambda: family(t.processes), lambda: c.wait_leader().process)
+    return Running(targets, lambda: family(t.processes), lambda: c.wait_leader().process, enter)
 
 
 def etcd_program() -> Optional[str]:

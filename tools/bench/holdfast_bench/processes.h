@@ -6,7 +6,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#define BENCH_PIDS_MAX 32
+#define BENCH_PIDS_MAX 256
 
 /* Parse comma-separated process ids and append them to `pids`, updating *n_pids.
  * Return: 0, or -EINVAL if the list is malformed or exceeds BENCH_PIDS_MAX. */

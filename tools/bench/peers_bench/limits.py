@@ -33,6 +33,7 @@ ROWS = {
     "holdfast-wait": (WAIT, MOUNTS),
     "holdfast-reopen": (REOPEN, MOUNTS),
     "holdfast-excl": (EXCL, MOUNTS),
+    "holdfast-excl-hosts": (EXCL, CLIENTS),
     "holdfast-fleet-reopen": (REOPEN, FLEET_MOUNTS),
     "holdfast-fleet-excl": (EXCL, FLEET_MOUNTS),
     "holdfast-fleet-excl-dirs": (EXCL, CLIENTS),

@@ -19,6 +19,7 @@ from peers_bench.table import CYCLES_ONLY, FAILOVER, Figures, short_seconds, exp
 import cluster as lib  # type: ignore[import]  # harness sets the import path.
 
 WAITING, GAP_CLIENTS = 16, 9
+NOBODY = 65534
 SETTLE_S = 0.5  # Delay before measuring an idle service.
 GAP_TIMEOUT_MS = 300  # After this timeout a client tries the next server.
 GAP_LIMIT_S = 40  # The failover measurement fails if grants do not resume in this time.
@@ -32,6 +33,7 @@ class Side(NamedTuple):
     version: Callable[[], Optional[str]]  # Returns None if not installed.
     in_memory: bool = False  # Keep node data in memory.
     warmup_s: int = 1
+    load_options: tuple[str, ...] = ()
 
 
 def of_build() -> str:
@@ -39,9 +41,10 @@ def of_build() -> str:
 
 
 SIDES = [
-    Side("holdfast-wait", "wait", services.holdfast, of_build),
+    Side("holdfast-wait", "wait", services.holdfast, of_build, load_options=("--threads-of", str(NOBODY))),
     Side("holdfast-reopen", "reopen", services.holdfast, of_build),
     Side("holdfast-excl", "excl", services.holdfast, of_build),
+    Side("holdfast-excl-hosts", "excl", partial(services.holdfast, mounts=CLIENTS), of_build),
     Side("holdfast-excl-dirs", "excl", partial(services.holdfast, directories=CLIENTS), of_build),
     Side("holdfast-fleet-reopen", "reopen", partial(services.holdfast, mounts=FLEET_MOUNTS), of_build),
     Side("holdfast-fleet-excl", "excl", partial(services.holdfast, mounts=FLEET_MOUNTS), of_build),
@@ -72,7 +75,7 @@ class Load:
     def argv(self, mode: str, clients: int, seconds: int, *more: str) -> list[str]:
         pids = ",".join(map(str, self.running.pids()))
         return [*self.running.enter, self.program, "--clients", str(clients), "--seconds", str(seconds), "--pids", pids,
-                *more, self.side.load, mode, *self.running.targets]
+                *self.side.load_options, *more, self.side.load, mode, *self.running.targets]
 
     def run(self, mode: str, clients: int, seconds: int, *more: str) -> dict[str, Any]:
         return harness.run_load(self.argv(mode, clients, seconds, *more), mode, seconds)

@@ -36,6 +36,7 @@ LABELS = {
     "holdfast-wait": Label("Holdfast, mount, wait directory", False),
     "holdfast-reopen": Label("Holdfast, mount, open, `flock`, close", False),
     "holdfast-excl": Label("Holdfast, mount, `O_EXCL` in one directory", True),
+    "holdfast-excl-hosts": Label("Holdfast, `O_EXCL`, one client per host", True),
     "holdfast-excl-dirs": Label("Holdfast, mount, `O_EXCL`, one directory per client", True),
     "holdfast-flock": Label("Holdfast, mount, `flock` on a file kept open", False),
     "holdfast-http": Label("Holdfast, HTTP", False),
@@ -50,6 +51,7 @@ SLOW_LABELS = {
     "holdfast-wait": "Holdfast, wait directory",
     "holdfast-reopen": "Holdfast, open, `flock`, close",
     "holdfast-excl": "Holdfast, `O_EXCL` in one directory",
+    "holdfast-excl-hosts": "Holdfast, `O_EXCL`, one client per host",
     "holdfast-fleet-reopen": "Holdfast, 8 mounts, open, `flock`, close",
     "holdfast-fleet-excl": "Holdfast, 8 mounts, `O_EXCL` in one directory",
     "holdfast-fleet-excl-dirs": "Holdfast, 8 mounts, `O_EXCL`, one directory per client",
@@ -73,7 +75,8 @@ CLIENT_LABELS = {
     "zookeeper": "ZooKeeper {}, Kazoo",
 }
 
-CYCLES_ONLY = {"holdfast-excl-dirs", "holdfast-fleet-reopen", "holdfast-fleet-excl", "holdfast-fleet-excl-dirs"}
+CYCLES_ONLY = {"holdfast-excl-hosts", "holdfast-excl-dirs", "holdfast-fleet-reopen", "holdfast-fleet-excl",
+               "holdfast-fleet-excl-dirs"}
 WITHOUT_READS = {"holdfast-wait"}  # A wait directory has no report.
 # A mount fails over in the same way for every kind of lock, so one of its rows is enough.
 FAILOVER = {"holdfast-reopen", "holdfast-http", "holdfast-native", "etcd", "zookeeper"}

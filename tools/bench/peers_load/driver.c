@@ -12,7 +12,9 @@
 #include "tools/bench/peers_load/load.h"
 
 #include <errno.h>
+#include <grp.h>
 #include <inttypes.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -240,9 +242,9 @@ static bool work(struct load_client *c)
     return true;
 }
 
-static _Noreturn void client_main(struct load_client *c)
+static void *client_main(void *arg)
 {
-    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+    struct load_client *c = arg;
     int r = begin_session(c);
     /* A server that has just started can exceed the short timeout of gap mode. */
     while (r != 0 && c->options->mode == LOAD_GAP && now_ns() < atomic_load(&c->shared->end_ns)) {
@@ -258,7 +260,7 @@ static _Noreturn void client_main(struct load_client *c)
     }
     if (r != 0) {
         atomic_fetch_add(&c->shared->n_failed, 1);
-        _exit(1);
+        return NULL;
     }
     atomic_fetch_add(&c->shared->n_ready, 1);
     bool ok = work(c);
@@ -266,7 +268,53 @@ static _Noreturn void client_main(struct load_client *c)
         /* Errors do not matter; the session closes next. */
         (void)c->service->release(c->session, c->lock);
     end_session(c);
-    _exit(ok ? 0 : 1);
+    return NULL;
+}
+
+static struct load_client
+make_client(const struct load_options *o, struct load_shared *sh, unsigned number)
+{
+    return (struct load_client){
+        .options = o,
+        .service = o->service,
+        .shared = sh,
+        .results = &sh->clients[number],
+        .number = number,
+    };
+}
+
+static _Noreturn void run_process(struct load_client c)
+{
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+    (void)client_main(&c);
+    _exit(0);
+}
+
+static _Noreturn void fail_setup(struct load_client c, const char *what, int status)
+{
+    failed(&c, what, status);
+    atomic_fetch_add(&c.shared->n_failed, 1);
+    _exit(1);
+}
+
+static _Noreturn void run_threads(const struct load_options *o, struct load_shared *sh)
+{
+    static struct load_client clients[LOAD_CLIENTS_MAX];
+    static pthread_t threads[LOAD_CLIENTS_MAX];
+    gid_t group = o->threads_uid;
+
+    if (setgroups(1, &group) < 0 || setgid(group) < 0 || setuid(o->threads_uid) < 0)
+        fail_setup(make_client(o, sh, 0), "change the user (--threads-of needs root)", -errno);
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* A change of user clears this setting. */
+    for (unsigned i = 0; i < o->clients; i++) {
+        clients[i] = make_client(o, sh, i);
+        int error = pthread_create(&threads[i], NULL, client_main, &clients[i]);
+        if (error != 0)
+            fail_setup(clients[i], "start a thread", -error);
+    }
+    for (unsigned i = 0; i < o->clients; i++)
+        (void)pthread_join(threads[i], NULL);
+    _exit(0);
 }
 
 /* Let the calling script make a server fail, and end the window shortly after grants resume. */
@@ -373,29 +421,24 @@ int load_run(const struct load_options *o)
 {
     struct load_shared *sh = bench_shared_alloc(sizeof *sh + o->clients * sizeof sh->clients[0]);
     pid_t *pids = calloc(o->clients, sizeof *pids);
-    unsigned n_started = 0;
+    unsigned n_started = 0, n_processes = o->threads_uid != 0 ? 1 : o->clients;
 
     if (pids == NULL)
         return -ENOMEM;
     atomic_store(&sh->begin_ns, UINT64_MAX);
     atomic_store(&sh->end_ns, UINT64_MAX);
     atomic_store(&sh->failure_ns, UINT64_MAX);
-    for (; n_started < o->clients; n_started++) {
+    for (; n_started < n_processes; n_started++) {
         pids[n_started] = fork();
         if (pids[n_started] < 0) {
             atomic_fetch_add(&sh->n_failed, 1);
             break;
         }
-        if (pids[n_started] == 0) {
-            struct load_client c = {
-                .options = o,
-                .service = o->service,
-                .shared = sh,
-                .results = &sh->clients[n_started],
-                .number = n_started,
-            };
-            client_main(&c);
-        }
+        if (pids[n_started] > 0)
+            continue;
+        if (o->threads_uid != 0)
+            run_threads(o, sh);
+        run_process(make_client(o, sh, n_started));
     }
     uint64_t cpu_ns = run_window(o, sh);
     reap(pids, n_started, o->mode == LOAD_GAP ? GAP_DRAIN_MS : DRAIN_MS);
