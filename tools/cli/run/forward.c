@@ -196,12 +196,19 @@ static void on_signal(struct child *c, struct signal_note s, unsigned receivers)
     }
 }
 
+/* Return true if the process group has just received the same signal from the same sender. */
+static bool is_last_copy(const struct child *c, struct signal_note note)
+{
+    if (!is_merged(note.number))
+        return false;
+    const struct held_signal *held = &c->held[note.number];
+    return held->sender == note.sender && held->receivers == TO_GROUP &&
+           uv_now(c->loop) - held->seen_ms <= COPIES_MS;
+}
+
 void forward_from_guard(struct child *c, struct signal_note note)
 {
-    const struct held_signal *held = is_merged(note.number) ? &c->held[note.number] : NULL;
-    bool is_last_copy = held != NULL && held->sender == note.sender &&
-                        held->receivers == TO_GROUP && uv_now(c->loop) - held->seen_ms <= COPIES_MS;
-    if (note.sender != 1 || is_last_copy)
+    if (note.sender != 1 || is_last_copy(c, note))
         on_signal(c, note, TO_GUARD);
     else if (is_merged(note.number)) /* Process 1 signals all processes of a unit or a host. */
         add_copy(c, note, TO_GUARD);
