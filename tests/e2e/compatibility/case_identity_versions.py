@@ -32,7 +32,7 @@ def renamed_file_cannot_be_locked(a, b):
     a.write("new", b"text")
     fd = b.open("new")
     a.rename("new", "taken")
-    expect_errno(errno.ESTALE, lambda: try_lock(fd), "flock of a renamed file")
+    expect_errno(errno.ESTALE, lambda: fcntl.flock(fd, fcntl.LOCK_EX), "flock of a renamed file")
 
 
 def persist_is_refused(_, b):

@@ -22,7 +22,7 @@ def write(path, size, flags=0):
 
 
 def flock(path):
-    fcntl.flock(os.open(path, os.O_CREAT | os.O_RDWR), fcntl.LOCK_EX | fcntl.LOCK_NB)
+    fcntl.flock(os.open(path, os.O_CREAT | os.O_RDWR), fcntl.LOCK_EX)
 
 
 def as_user(uid, function):
