@@ -162,7 +162,8 @@ def test_holders_and_waiters_outlast_the_eviction_of_their_names():
         print(f"resident KiB of the daemon at the start and after each 50,000 of {N_NAMES} names: {sizes}")
         assert sizes[-1] < sizes[1] + 16384, sizes
         locks[0].finish()
-        assert os.stat(a.path(wait_name("before"))).st_ino != inode, "the name was not evicted"
+        # The kernel caches a name for a second, and a fast machine gets here sooner.
+        wait_for("the eviction of the name", 60, lambda: os.stat(a.path(wait_name("before"))).st_ino != inode)
         crash(a.mount)
         locks[1].finish()
         lock_names([0])
