@@ -5,8 +5,9 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#define CLOSERS_MAX                                                                                \
-    1024u /* Each close saves the list, so a trace ends if half of these are alive. */
+/* Each close saves the list, so a trace ends if half of these are alive. */
+#define CLOSERS_MAX   1024u
+#define ANCESTORS_MAX 64u
 #define INSTALL_TICKS 10u /* A descriptor appears in /proc only after the opener has woken up. */
 
 static struct open_trace *first_of_ino(const struct open_traces *all, uint64_t ino)
@@ -117,9 +118,9 @@ bool open_trace_note_close(struct open_traces *all, uint64_t handle, uint32_t ti
 
 /* How a process relates to the open that is in question. */
 enum contact {
-    CONTACT_OLDER,  /* It started before the open. */
-    CONTACT_LATER,  /* The opener started it after a close. */
-    CONTACT_CLOSED, /* It has closed a copy. */
+    CONTACT_OLDER,    /* It started before the open. */
+    CONTACT_LATER,    /* The opener started it after a close. */
+    CONTACT_POSSIBLE, /* It has closed a copy, or may be an unknown orphan that inherited one. */
 };
 
 struct traced_process {
@@ -129,13 +130,14 @@ struct traced_process {
     uint64_t ticks; /* The current time. */
 };
 
-/* A process that has had the open in question must be certain to have `other`.  For any other process,
- * it is enough to have had it. */
+/* A process that may have had the open in question must be certain to have `other`.  For any other
+ * process, it is enough to have had it. */
 static bool accounts_for(const struct open_trace *other, const struct traced_process *c)
 {
-    bool is_installed = other->closers.n > 0 || other->opened.ticks + INSTALL_TICKS < c->ticks;
+    bool is_installed =
+        other->is_in_use || other->closers.n > 0 || other->opened.ticks + INSTALL_TICKS < c->ticks;
     bool has_closed = contains(&other->closers, c->pid);
-    if (c->contact == CONTACT_CLOSED && (!is_installed || has_closed))
+    if (c->contact == CONTACT_POSSIBLE && (!is_installed || has_closed))
         return false;
     if (c->needs_proof && has_closed)
         return false;
@@ -148,6 +150,18 @@ static bool accounts_for(const struct open_trace *other, const struct traced_pro
            process_started_since(c->pid, other->opened);
 }
 
+/* Return true if no process that has had `t` is among those that led to `pid` since the open. */
+static bool is_unrelated(const struct open_trace *t, uint32_t pid)
+{
+    for (unsigned i = 0; i < ANCESTORS_MAX && pid != 0; i++, pid = process_parent_of(pid)) {
+        if (pid == t->opener || contains(t->heirs, pid) || contains(&t->closers, pid))
+            return false;
+        if (!process_started_since(pid, t->opened))
+            return true;
+    }
+    return false;
+}
+
 bool open_trace_excludes(const struct open_trace *t, uint32_t pid, size_t n_opens, bool needs_proof)
 {
     if (!open_trace_has_others(t) || t->opener == 0)
@@ -156,9 +170,10 @@ bool open_trace_excludes(const struct open_trace *t, uint32_t pid, size_t n_open
                                .needs_proof = needs_proof,
                                .parent = process_parent_of(pid),
                                .ticks = job_origin_now(0).ticks};
-    if (contains(&t->closers, pid))
-        c.contact = CONTACT_CLOSED;
-    else if (pid != t->opener && !process_started_since(pid, t->opened))
+    bool is_older = pid != t->opener && !process_started_since(pid, t->opened);
+    if (contains(&t->closers, pid) || (needs_proof && !is_older && is_unrelated(t, pid)))
+        c.contact = CONTACT_POSSIBLE;
+    else if (is_older)
         c.contact = CONTACT_OLDER;
     else if (c.parent == t->opener && contains(&t->closers, c.parent) && !contains(t->heirs, pid))
         c.contact = CONTACT_LATER;
@@ -166,7 +181,7 @@ bool open_trace_excludes(const struct open_trace *t, uint32_t pid, size_t n_open
         return false;
     for (const struct open_trace *other = t->next; other != t && n_opens > 0; other = other->next) {
         /* Another inode may show another number by now, so `n_opens` may not include its open. */
-        if (c.contact != CONTACT_CLOSED || other->node == t->node)
+        if (c.contact != CONTACT_POSSIBLE || other->node == t->node)
             n_opens -= accounts_for(other, &c);
     }
     return n_opens == 0;

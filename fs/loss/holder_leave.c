@@ -2,8 +2,8 @@
 
 #include <stdlib.h>
 
-#define DESCRIPTORS_MAX                                                                            \
-    8192 /* A holder with more stays a member, because one turn reads them all. */
+/* A holder with more stays a member, because one turn reads them all. */
+#define DESCRIPTORS_MAX 8192
 
 static bool is_stopped(const struct lock_owner *l)
 {
@@ -99,6 +99,9 @@ void holder_leave_on_unlock(struct lock_owner *l, const struct lock_want *want)
 {
     if (l == NULL || !flock_unlocks_all(l, want))
         return;
+    struct open_trace *t = open_trace_find(&l->file->fs->traces, l->handle->number);
+    if (t != NULL)
+        t->is_in_use = true;
     l->is_unlocked = true;
     lock_owner_changed(l);
     stopping_cancel(&l->file->fs->stopping, l->handle->number, l->process);
