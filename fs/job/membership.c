@@ -28,8 +28,8 @@ struct job_process {
     uint64_t last_job;
     enum descent descent;
     bool is_queued, is_examined, is_member;
-    bool
-        is_excluded; /* It has only other opens, so its children have only those unless they are heirs. */
+    /* It has only other opens, so its children have only those unless they are heirs. */
+    bool is_excluded;
     UT_hash_handle hh;
 };
 

@@ -210,8 +210,7 @@ static bool run(struct stopping *s, struct pending_search *p)
     }
     if (!is_done && has_unknown_user(s, p))
         LOG_WARN("a process may be working without its lock: the file is still open, but no member "
-                 "of its job "
-                 "is known; find the process with 'fuser -vm MOUNTPOINT', and stop it",
+                 "of its job is known; find the process with 'fuser -vm MOUNTPOINT', and stop it",
                  "token=%" PRIu64 " acquirer=%u", p->lock.token, p->successors[0].pid);
     if (s->hooks.on_searched != NULL && p->order.process.pid == 0)
         s->hooks.on_searched(s->hooks.arg, &p->lock, receipt->until_boot_ns == STOP_NEVER);
