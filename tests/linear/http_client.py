@@ -2,9 +2,10 @@
 """Clients of the HTTP API that write their history.
 
     http_client.py --gateways HOST:PORT,... --name PREFIX --clients N --locks NAME,... --ttl MS
-                   --seed N --log FILE        until SIGTERM
+                   --seed N --log FILE [--results]        until SIGTERM
 
 Each is a thread with an owner_id of its own, which it uses again and again, as the API allows.
+With --results, releases report a result, and every second client acquires its locks as a scheduled job.
 """
 import argparse
 import http.client
@@ -20,6 +21,7 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from history import Writer  # noqa: E402
 
+FORMS = ("job-result", "lock-result")
 stopping = threading.Event()
 
 
@@ -40,6 +42,8 @@ class Client:
         self.locks = options.locks.split(",")
         self.ttl_ms = options.ttl
         self.random = random.Random(options.seed * 1000 + number)
+        self.reports_results = options.results
+        self.is_job = options.results and number % 2 == 0
         self.w = writer
         self.connection = None
 
@@ -96,6 +100,8 @@ class Client:
         body = {"lock_id": lock, "owner_id": self.name, "ttl": self.ttl_ms / 1000}
         if wait:
             body["wait"] = 1
+        if self.is_job:
+            body["job"] = "scheduled"
         n = self.w.invoke(self.name, "acquire", lock, by="http", ttl_ms=self.ttl_ms,
                           wait=1 if wait else None)
         sent = self.w.now()
@@ -119,6 +125,9 @@ class Client:
         if what == "renew":
             body["ttl"] = self.ttl_ms / 1000
             keys["ttl_ms"] = self.ttl_ms
+        elif self.reports_results and by_token:
+            body.update(outcome=self.random.choice(("succeeded", "failed")), run_time=0.01)
+            keys["form"] = "job-result" if self.is_job else "lock-result"
         # Without a token it is about whatever this owner holds.
         m = self.w.invoke(self.name, what, lock, by="http", token=token if by_token else None, **keys)
         sent = self.w.now()
@@ -171,6 +180,7 @@ def main():
         parser.add_argument("--" + name, required=True)
     for name in ("clients", "ttl", "seed"):
         parser.add_argument("--" + name, type=int, required=True)
+    parser.add_argument("--results", action="store_true")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: stopping.set())
     writer = Writer(options.log, time.monotonic_ns)

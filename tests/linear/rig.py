@@ -22,6 +22,8 @@ N_LOCKS = {"oexcl": 6, "flock": 4, "fcntl": 3, "mkdir": 3, "link": 3, "rename": 
            "native": 3, "keeper": 4, "file": 3, "inode": 1, "run": 3}
 MOUNTS = ("a", "b", "c")
 SIGNALING_MOUNT, SIGNALING_OPTIONS = "c", "lost=TERM,grace=1s,"
+PROTECTED_MOUNT = "b"
+WAIT_WORKER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "wait_worker.py")
 FIRST_UID = 30000
 FIRST_RUN_UID = 29000
 CLIENT_PORT, RAFT_PORT = 7100, 7000
@@ -65,8 +67,9 @@ def join_env(*parts):
 
 
 class Rig:
-    def __init__(self, test, options, signaling_mount=None):
+    def __init__(self, test, options, signaling_mount=None, protected_mount=None):
         self.signaling_mount = signaling_mount
+        self.protected_mount = protected_mount
         self.t = test
         self.options = options
         self.rng = random.Random(options.seed)
@@ -126,6 +129,7 @@ class Rig:
                 self.c, m, list(self.c.nodes.values()),
                 f"ttl={self.ttl_ms}ms,timeout=3s,session_ttl={o.session_ttl}ms," +
                 (SIGNALING_OPTIONS if m == self.signaling_mount else "") +
+                ("protect," if m == self.protected_mount else "") +
                 (f"tls={tls}" if tls else f"host=host-{m}"),
                 self.host["mount-" + m], join_env(self.clocks["mount-" + m].env))
             self.mount_state[m] = "up"
@@ -146,6 +150,8 @@ class Rig:
         self.start_run_users(getattr(self.options, "run_users", 0))
         for i in range(self.options.workers):
             self.start_worker(MOUNTS[i % len(MOUNTS)], STYLES[(i // len(MOUNTS)) % len(STYLES)])
+        for i in range(getattr(self.options, "wait_workers", 0)):
+            self.start_worker(MOUNTS[i % len(MOUNTS)], "wait-release")
 
     def make_node(self, number, place):
         node = lib.Node(self.c, number, place.address, RAFT_PORT, CLIENT_PORT, place)
@@ -187,10 +193,11 @@ class Rig:
                 os.chmod(path, 0o777)
 
     def start_worker(self, mount, style):
-        n_locks = N_LOCKS["flock" if style == "wait" else style]
+        n_locks = N_LOCKS["flock" if style.startswith("wait") else style]
+        program = WAIT_WORKER if style == "wait-release" else self.t.program("linear_worker")
         self.uid += 1
         p = Process(self.t, f"worker{self.uid}", [
-            self.t.program("linear_worker"), self.c.mounts[mount].dir, style, str(n_locks),
+            program, self.c.mounts[mount].dir, style, str(n_locks),
             str(self.ttl_ms), str(self.options.seed * 100000 + self.uid), str(self.uid),
             os.path.join(self.directory, f"worker{self.uid}.hist"),
             f"{getattr(self.options, 'rate', 0):g}"])
@@ -204,7 +211,8 @@ class Rig:
             os.path.join(here, "http_client.py"), "--gateways",
             ",".join(f"127.0.0.1:{g.port}" for g in self.gateways), "--name", "h", "--clients",
             str(self.options.http), "--locks", ",".join(web), "--ttl", str(self.ttl_ms), "--seed",
-            str(self.options.seed), "--log", os.path.join(self.directory, "http.hist")],
+            str(self.options.seed), "--log", os.path.join(self.directory, "http.hist"),
+            *(["--results"] if getattr(self.options, "http_results", False) else [])],
             place=self.host["web"]))
         tls = self.c.tls("client/native")
         self.helpers.append(Process(self.t, "native-clients", [
@@ -367,8 +375,8 @@ class Rig:
         self.tend()
 
     def has_lost_a_lock(self, p):
-        """Return whether the signaling mount has logged a loss of this process, which it may then kill."""
-        log = self.c.mounts[self.signaling_mount].process.text() if self.signaling_mount else ""
+        """Return whether a mount that stops jobs has logged a loss of this process, which it may then kill."""
+        log = "\n".join(self.c.mounts[m].process.text() for m in (self.signaling_mount, self.protected_mount) if m)
         return any(' lost" ' in line and line.endswith(f" pid={p.pid}") for line in log.splitlines())
 
     def stop_clients(self):
@@ -378,7 +386,8 @@ class Rig:
             p.signal(15)
         for p in [w[0] for w in self.workers] + self.helpers:
             code = p.wait(40)
-            check(code in (0, 3) or code == -9 and self.has_lost_a_lock(p),
+            # A worker that has just been restarted may not handle SIGTERM yet.
+            check(code in (0, 3, -signal.SIGTERM) or code == -9 and self.has_lost_a_lock(p),
                   f"{p.name} ended with {code}: {p.text()[-500:]}")
         self.workers, self.helpers = [], []
 
