@@ -1,11 +1,12 @@
 #!/usr/bin/python3
-"""A loaded cluster keeps its locks, waiters and history while its packages are upgraded and one node is rolled back.
+"""A loaded cluster keeps its locks, waiters and history while its packages are upgraded and one host is rolled back.
 
     upgrade_cluster.py BUILDDIR DIR
 
 The steps are those of docs/operations/upgrade.md, on four hosts with a real systemd.  tests/deploy/packages provides
 DIR, a Debian system with python3, iproute2 and the old packages installed.  Both sets of packages are in its directory
 /home/new/holdfast.  DIR is not modified.  The mounts have lost=, so a wrong signal ends a job and fails the test.
+The old packages must have wait directories, which requires version 0.8.0 or later.
 """
 import contextlib
 import json
@@ -22,12 +23,20 @@ from upgrade_services import APT
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 LIBRARY = "tools/clients/python"
 # Each command waits for a lock, and runs its arguments while it holds the lock.
-MOUNT_LOCKERS = {"flock": "flock /locks/{}", "run": "holdfast run /locks/{} --"}
+MOUNT_LOCKERS = {"flock": "flock /locks/{}", "run": "holdfast run /locks/{} --", "wait": "sh -e with-wait {}"}
 HTTP_LOCKERS = {f"{age}-library": f"env PYTHONPATH=/root/{age} python3 with_lock.py {{}}" for age in ("old", "new")}
 WITH_LOCK = """import holdfast, subprocess, sys
 with holdfast.Client("http://127.0.0.1:8080").lock(sys.argv[1], wait=3000):
     subprocess.run(sys.argv[2:], check=True)
 """
+# The final write fails if the descriptor has lost its lock.
+WITH_WAIT = 'exec 9<>"/locks/.wait=forever/$1"; shift; "$@"; echo renew >&9\n'
+UNTIL_SIGNAL = "trap 'echo signaled; exit' TERM; echo held; while :; do sleep 1; done\n"
+UNTIL_RELEASE = """exec 9<>/locks/.wait=forever/{}
+echo held
+until [ -e release ]; do sleep 1; done
+echo release >&9
+until [ -e close ]; do sleep 1; done"""
 # Two concurrent holders would print the same number.
 INCREMENT = "sh -ec 'n=$(cat /locks/count); echo $((n + 1)) >/locks/count; echo $n'"
 
@@ -119,7 +128,7 @@ class Workload:
 
     def tokens(self):
         return {lock["path"]: [hold["token"] for hold in lock["holds"]] for lock in query(self.admin, "ls")["locks"]
-                if not lock["path"].startswith(("contended", "count", "step", "to-stop-"))}
+                if not lock["path"].startswith(("contended", "count", "step", "to-stop-", "to-release-"))}
 
     def queue(self):
         """Wait until every waiter is queued, and return the order of those that do not use HTTP.
@@ -154,12 +163,18 @@ class Workload:
               f"{len(self.history.tokens)} history records")
 
 
-def start_job_to_stop(host):
-    """Enable lost= on the host's mount, and start a job that records its signal."""
+def prepare_mount(host: Booted) -> None:
+    """Enable lost= on the host's mount, and install the scripts of its jobs."""
     host.run("systemctl stop holdfast-mount@locks && echo lost=TERM,grace=5s >>/etc/holdfast/mounts/locks.conf && "
              "systemctl start holdfast-mount@locks")
-    host.write("/root/until-signal", "trap 'echo signaled; exit' TERM; echo held; while :; do sleep 1; done\n")
-    job = Job(host, f"to-stop-{host.name}", f"flock /locks/to-stop-{host.name} sh until-signal")
+    host.write("/root/until-signal", UNTIL_SIGNAL)
+    host.write("/root/with-wait", WITH_WAIT)
+
+
+def start_holder(host: Booted, prefix: str, script: str) -> Job:
+    """Start a script in which {} stands for the name of the job and of its lock."""
+    name = f"{prefix}-{host.name}"
+    job = Job(host, name, script.format(name))
     wait_for(f"{job.name} to hold its lock", 90, job.output, pause=0.2)
     return job
 
@@ -170,6 +185,15 @@ def check_only_a_loss_signals(admin, job):
     admin.run(f"holdfast break {job.name} --token {query(admin, f'show {job.name}')['holds'][0]['token']}")
     wait_for(f"the signal for {job.name}", 90, lambda: "signaled" in job.read("out"), pause=0.2)
     job.host.run(f"true 9<>/locks/.wait=60s/{job.name}")
+
+
+def check_old_descriptor_can_be_released(rival: Booted, job: Job) -> None:
+    """The upgraded daemon must accept `release` on a wait descriptor that the old one has opened."""
+    rival.run(f"flock --nonblock /locks/{job.name} true", status=1)
+    job.host.run("touch release")
+    rival.run(f"flock --wait 60 /locks/{job.name} true")
+    job.host.run("touch close")
+    wait_for(f"{job.name} to finish", 90, job.has_finished, pause=0.2)
 
 
 def install(host, age):
@@ -204,7 +228,11 @@ def upgrade(hosts):
         copy_libraries(host)
     for host in nodes.values():  # Without the default delay of 10 minutes, only --hold keeps the level from rising.
         host.run("echo level-wait 1s >>/etc/holdfast/node.conf")
-    jobs_to_stop = [start_job_to_stop(host) for host in hosts]
+    for host in hosts:
+        prepare_mount(host)
+    jobs_to_stop = [start_holder(host, f"to-stop-{kind}", MOUNT_LOCKERS[kind] + " sh until-signal")
+                    for host in hosts for kind in ("flock", "wait")]
+    jobs_to_release = [start_holder(host, "to-release", UNTIL_RELEASE) for host in hosts]
     workload = Workload(hosts, gateways)
     level = query(a, "cluster level")["level"]
     workload.verify(f"started at level {level}")
@@ -221,7 +249,7 @@ def upgrade(hosts):
     install_on_node(nodes, 2, "old")
     wait_for("node 2 to lead", 60, lambda: query(a, "member list")["leader"] == 2
              or succeeds(a, "holdfast leader transfer 2"), pause=0.5)
-    workload.verify("rolled back node 2, and made it the leader")
+    workload.verify("rolled back node 2 with its mount and gateway, and made it the leader")
     install_on_node(nodes, 2, "new")
     workload.verify("upgraded node 2 again")
 
@@ -234,7 +262,9 @@ def upgrade(hosts):
     workload.verify("restarted a gateway")
     for job in jobs_to_stop:
         check_only_a_loss_signals(a, job)
-    workload.verify("stopped one job on each host")
+    for job in jobs_to_release:
+        check_old_descriptor_can_be_released(a, job)
+    workload.verify("stopped two jobs and released a wait descriptor on each host")
     a.run("holdfast backup check locks.db && holdfast backup save after-upgrade.tar.gz")
     workload.finish()
 
