@@ -48,8 +48,8 @@ def upgrade_and_rollback_keep_members_data_and_locks():
             settle()
             images = sh("kubectl -n holdfast get statefulset,deployment,daemonset -o 'jsonpath={..image}'").split()
             assert all(image.endswith(version) for image in images), images
-        assert holdfast("member list").count(".holdfast-nodes.") >= 3
-        follow("Finish an upgrade")
+        assert holdfast("member list").count("holdfast-nodes-") >= 3
+        sh(blocks("Finish an upgrade")[0])  # The second block is for clusters from before version 0.8.0.
         settle()
         follow("Check the cluster")
     assert in_worker("cat /locks/note").stdout == "first\n"
