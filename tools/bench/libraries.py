@@ -9,10 +9,10 @@ client with Curator's InterProcessMutex.  `waiters` starts many asyncio, Node.js
 semaphore, on loopback.  The client `async` is Python's AsyncClient.  `java64` has 64 threads that share one client and
 lock one name each.
 
-Prints Markdown tables of medians, in which a result that misses its target is marked.  A whole run takes about 15
+Prints Markdown tables of medians; docs/internals/benchmarking.md has the targets.  A whole run takes about 15
 minutes and needs root and `tools/deps peers`.  BUILDDIR must contain the built programs.
 
-Exit: 0 done, even if a target is missed; 1 a measurement failed; 2 usage error.
+Exit: 0 done; 1 a measurement failed; 2 usage error.
 
 - Rounds. Each library and baseline is one process from `tools/bench/library_load`, which warms up and then stays
   connected. The processes take turns, in an order that reverses with each round. A ratio is the median of the rounds'

@@ -1,8 +1,8 @@
-"""The rows and targets of libraries.py, and their Markdown tables."""
+"""The rows of libraries.py, and their Markdown tables."""
 import argparse
 from collections.abc import Callable
 from statistics import median
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from peers_bench.table import number
 
@@ -12,7 +12,6 @@ JAVA_THREADS = {"java": 1, "java64": 64}
 NETWORKS = {"loopback": "loopback", "1ms": "1 ms network"}
 BARE_LOOPS = {"python": "`http.client`", "node": "`node:http`", "go": "`net/http`",
               **dict.fromkeys(JAVA_THREADS, "`HttpClient`")}
-GROWTH_MAX = 1.5  # The time per waiting task may grow by this factor and still count as linear.
 
 
 class Load(NamedTuple):
@@ -33,8 +32,6 @@ class Comparison(NamedTuple):
     label: str
     load: Load
     baseline: Load
-    rate_min: Optional[float] = None
-    cpu_max: Optional[float] = None
 
 
 # The samples of one network, by load and amount (seconds or tasks).  A load that failed has no entry.
@@ -46,14 +43,14 @@ def comparisons(options: argparse.Namespace) -> list[Comparison]:
     for client, title in CLIENTS.items():
         language = "python" if client == "async" else client
         rows += [Comparison(f"{title} / {BARE_LOOPS[language]}, {scheme.upper()}", Load(client, "library", scheme),
-                            Load(language, "bare", scheme), rate_min=0.9 if client in JAVA_THREADS else 0.8)
+                            Load(language, "bare", scheme))
                  for scheme in ("http", "https")]
     python = Load("python", "library", "http")
-    rows += [Comparison("Python / python-etcd3", python, Load("python", "etcd3", "etcd3"), rate_min=1),
-             Comparison("Python / Kazoo", python, Load("python", "kazoo", "kazoo"), rate_min=1),
-             Comparison("Python / redis-py (one server)", python, Load("python", "redis", "redis"), cpu_max=1.5)]
+    rows += [Comparison("Python / python-etcd3", python, Load("python", "etcd3", "etcd3")),
+             Comparison("Python / Kazoo", python, Load("python", "kazoo", "kazoo")),
+             Comparison("Python / redis-py (one server)", python, Load("python", "redis", "redis"))]
     rows += [Comparison(f"{CLIENTS[client]} / Curator", Load(client, "library", "http"),
-                        Load(client, "curator", "curator"), rate_min=2) for client in JAVA_THREADS]
+                        Load(client, "curator", "curator")) for client in JAVA_THREADS]
     return [row for row in rows if row.load.client in options.clients and row.baseline.service in options.rows]
 
 
@@ -71,12 +68,10 @@ def cpu_us(sample: Sample) -> float:
     return 1e6 * sample.cpu_s / sample.cycles
 
 
-def ratio(ours: list[Sample], baseline: list[Sample], metric: Callable[[Sample], float],
-          least: Optional[float] = None, most: Optional[float] = None) -> str:
+def ratio(ours: list[Sample], baseline: list[Sample], metric: Callable[[Sample], float]) -> str:
     """Format the median of the rounds' ratios, which cancels slow changes in the host's speed."""
     value = median(metric(a) / metric(b) for a, b in zip(ours, baseline))
-    missed = (least is not None and value < least) or (most is not None and value > most)
-    return f"{value:.2f}" + (", **missed**" if missed else "")
+    return f"{value:.2f}"
 
 
 def markdown(headings: list[str], rows: list[list[str]]) -> str:
@@ -85,15 +80,14 @@ def markdown(headings: list[str], rows: list[list[str]]) -> str:
 
 
 def cycles_row(row: Comparison, seconds: float, results: list[Samples]) -> list[str]:
-    def cell(samples: Samples, metric: Callable[[Sample], float], **target: Optional[float]) -> str:
+    def cell(samples: Samples, metric: Callable[[Sample], float]) -> str:
         ours, baseline = samples.get((row.load, seconds)), samples.get((row.baseline, seconds))
         if not ours or not baseline:
             return "failed"
         pair = " / ".join(number(median(map(metric, side))) for side in (ours, baseline))
-        return f"{pair} ({ratio(ours, baseline, metric, **target)})"
+        return f"{pair} ({ratio(ours, baseline, metric)})"
 
-    return [row.label, *(cell(samples, rate, least=row.rate_min) for samples in results),
-            cell(results[0], cpu_us, most=row.cpu_max)]
+    return [row.label, *(cell(samples, rate) for samples in results), cell(results[0], cpu_us)]
 
 
 def waiters_row(load: Load, tasks: list[int], samples: Samples) -> list[str]:
@@ -101,7 +95,7 @@ def waiters_row(load: Load, tasks: list[int], samples: Samples) -> list[str]:
     if not all(runs):
         return [CLIENTS[load.client], *["failed"] * (len(tasks) + 2)]
     return [CLIENTS[load.client], *(f"{median(sample.seconds for sample in run):.2f} s" for run in runs),
-            ratio(runs[0], runs[-1], rate, most=GROWTH_MAX) if len(runs) > 1 else "–",
+            ratio(runs[0], runs[-1], rate) if len(runs) > 1 else "–",
             str(max(sample.descriptors for run in runs for sample in run))]
 
 
