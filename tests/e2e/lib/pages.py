@@ -112,7 +112,7 @@ VARIES = re.compile(r"""
     | (?<![\w.]) \d+\.\d+\.\d+ (?:\+g[0-9a-f]+(?:-dirty)?)? (?![\w.])  # a version, maybe with its commit
     | \b (?:\d+(?:\.\d+)?(?:ns|us|ms|s|m|h|d))+ \b        # a duration
     | (?<![\w.]) \d+\.\d+                                 # a number, maybe with a unit
-    | \b (?=[a-f]*\d) [0-9a-f]+ \b | \b [0-9a-f]{16,} \b  # an id, or a number
+    | \b (?=[a-f]*\d) [0-9a-f]+ \b | \b [0-9a-f]{8,} \b   # an id, or a number
     | (?<![A-Za-z_\d]) \d+                                # a number with a unit
     | (?<!\S) - (?!\S)                                    # no number
     """, re.VERBOSE)
