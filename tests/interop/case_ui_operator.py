@@ -3,6 +3,7 @@
 # seconds: 40
 # sanitized: no
 import os
+import re
 import socket
 import subprocess
 
@@ -110,6 +111,14 @@ def only_a_crashed_job_expires_with_a_warning(c, b, g):
     check_layout(b, "jobs")
 
 
+def paused_list_shows_its_time(b):
+    b.wait_text("#count", "held")
+    b.click("#pause")
+    check(re.search(r"held at \d\d:\d\d:\d\d$", b.text("#count")), "the paused list does not show its time")
+    b.click("#pause")
+    check(b.text("#count").endswith("held"), "the resumed list still shows a time")
+
+
 def main(t):
     c = t.cluster(3, tls=True).start()
     users = let_in(t, {"ann": "/", "ops": "/"}, operators=["ops"])
@@ -122,6 +131,7 @@ def main(t):
     sign_in(b, denied, "ann")
     for node in c.nodes.values():
         b.wait_text("#nodes", f"Node {node.id} ({node.host})")
+    paused_list_shows_its_time(b)
     semaphore_shows_the_limit_in_force(b, denied)
     only_a_crashed_job_expires_with_a_warning(c, b, denied)
     equal(b.complaints(), [], "the browser's console")

@@ -120,7 +120,8 @@ function visit(event) {
 
 // ---- Drawing --------------------------------------------------------------------------------
 
-function draw() {
+// `isLast` is true for the final drawing before a pause, which shows its time because it becomes stale.
+function draw({ isLast = false } = {}) {
   const began = performance.now();
   clearTimeout(drawTimer);
   drawTimer = 0;
@@ -135,9 +136,9 @@ function draw() {
   });
   const title = `${tone === "bad" ? "⚠ " : ""}${route.lock !== null ? `${plainText(route.lock)} · ` : ""}Holdfast`;
   if (document.title !== title) document.title = title;
-  if (paused) return;
+  if (paused && !isLast) return;
   locks.settle();
-  drawCounts(isPast);
+  drawCounts(isPast, state.asOf ?? (isLast ? now() : null));
   if (route.lock === null) list.draw();
   else lockView.drawWithAge(state.asOf);
   changes.draw();
@@ -153,7 +154,7 @@ function drawSoon() {
 // Return true if the list of held locks is complete and current.
 const isSettled = () => state.link === "live" && !state.reading && state.asOf === null;
 
-function drawCounts(isPast) {
+function drawCounts(isPast, asOf) {
   const nShown = locks.shown.length,
     filtered = route.find !== "" || route.prefix !== "";
   const waiting = locks.countWaiters();
@@ -162,7 +163,7 @@ function drawCounts(isPast) {
     if (lock.placed && lock.n === 0 && route.find === "") n--;
   }
   const what = route.find === "" ? "held" : n === 1 ? "matches" : "match",
-    when = state.asOf !== null ? ` at ${clockTime(state.asOf)}` : "";
+    when = asOf !== null ? ` at ${clockTime(asOf)}` : "";
   if (state.unreadable || (!state.listed && isPast)) say(find("count"), "The held locks are unknown");
   // The gateway omits the locks that the user may not read, so an empty directory may not be empty.
   else if (state.listed && !state.any && scope !== "" && state.cluster?.locks > 0)
@@ -385,7 +386,7 @@ find("history-toggle").addEventListener("click", () => {
 find("pause").addEventListener("click", () => {
   paused = timeline.paused = !paused;
   find("pause").setAttribute("aria-pressed", String(paused));
-  draw();
+  draw({ isLast: paused });
 });
 // Show or hide the recent events, which replace the other views on narrow screens.
 function showChanges(open) {
