@@ -1,5 +1,6 @@
 package holdfast;
 
+import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.nio.charset.StandardCharsets;
@@ -41,7 +42,7 @@ final class Names {
     }
 
     static String key(String text) {
-        byte[] bytes = check(text).getBytes(StandardCharsets.UTF_8);
+        byte[] bytes = encode(text);
         int suffix = bytes.length - (text.endsWith(".lock") ? 5 : text.endsWith(".lck") ? 4 : 0);
         var key = new StringBuilder(text.isEmpty() ? "%" : "");
         for (int i = 0; i < bytes.length; i++) {
@@ -62,6 +63,15 @@ final class Names {
         } catch (NoSuchAlgorithmException e) {
             throw new AssertionError("every Java platform has SHA-256", e);
         }
+    }
+
+    /** Encodes as UTF-8. Unlike getBytes, this keeps unpaired surrogates distinct, as the other clients do. */
+    private static byte[] encode(String text) {
+        var bytes = new ByteArrayOutputStream();
+        text.codePoints().forEach(c -> bytes.writeBytes(Character.getType(c) == Character.SURROGATE
+            ? new byte[] {(byte) 0xed, (byte) (0x80 | c >> 6 & 63), (byte) (0x80 | c & 63)}
+            : Character.toString(c).getBytes(StandardCharsets.UTF_8)));
+        return bytes.toByteArray();
     }
 
     private static boolean isPortable(int c) {

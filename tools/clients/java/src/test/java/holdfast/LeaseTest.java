@@ -48,6 +48,12 @@ class LeaseTest extends GatewayFixture {
         assertThrows(IllegalArgumentException.class, () -> client.get("\ud800"));
     }
 
+    @Test
+    void unpairedSurrogatesHaveTheSameKeysAsInOtherClients() {
+        assertEquals("%ED%A0%80", HoldfastClient.key("\ud800"));
+        assertEquals("%ED%BF%BF%F0%9F%98%80%2Elock", HoldfastClient.key("\udfff\ud83d\ude00.lock"));
+    }
+
     private double hoursLeft() throws InterruptedException {
         Instant expiry = client.get(name).orElseThrow().expiresAt().orElseThrow();
         return Duration.between(Instant.now(), expiry).toMinutes() / 60.0;
