@@ -114,6 +114,17 @@ test("a signal interrupts a watch that waits for a change", async () => {
   await assert.rejects(pending, { name: "AbortError" });
 });
 
+test("release() releases the lock and warns if it receives an unknown argument", async (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => {});
+  for (const argument of [true, { rows: 1 }]) {
+    const lock = await client.lock("bound-release", LONG);
+    t.after(() => lock.release()); // After a failure, a held lock would keep this process alive.
+    await lock.release(argument);
+    assert.equal(await client.get("bound-release"), null);
+  }
+  assert.equal(warn.mock.callCount(), 2);
+});
+
 test("unpaired surrogates have distinct keys", () => {
   assert.deepEqual(["\ud800", "\udfff"].map(key), ["%ED%A0%80", "%ED%BF%BF"]);
 });

@@ -163,7 +163,11 @@ class Lease {
   /** @param {{failed?: boolean}} [options] */
   async release(options) {
     // As a bound event handler, this method receives unrelated arguments, such as the name of a signal.
-    if (options && (typeof options === "boolean" || options.constructor === Object)) checkOptions(options, ["failed"]);
+    try {
+      if (options && [Boolean, Object].some((type) => options.constructor === type)) checkOptions(options, ["failed"]);
+    } catch (error) { // A rejection would leave the lock held and renewed.
+      process.emitWarning(new TypeError(`the release of ${this._label} ignores an argument: ${Object(error).message}`));
+    }
     if (this._released) return;
     this._failed = Boolean(options && options.failed);
     if (this._releaseFinishesJob) return this._finish(false, false);
