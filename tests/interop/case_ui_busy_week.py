@@ -4,6 +4,9 @@
 Its picture week-1280.png is the one in the README."""
 # seconds: 60
 # sanitized: no
+import contextlib
+import os
+import sqlite3
 import time
 
 from cluster import check, equal, run_case
@@ -41,6 +44,17 @@ def live_through_a_week(clock, g):
     clock.skip_to(time.time())
 
 
+def delete_outages(clock, c, g):
+    """The node records each skip of its clock as an outage, which would cover the whole timeline."""
+    node = c.nodes[1]
+    node.process.shut_down()
+    with contextlib.closing(sqlite3.connect(os.path.join(node.data, "history.db"))) as db, db:
+        db.execute("DELETE FROM outages")
+    node.start(env=clock.env)
+    c.wait_files()
+    g.wait_ready()
+
+
 def gesture(b, kind, *strokes):
     """Move one pointer for each stroke, between two fractions of the axis.  Return the hours of the new period."""
     box = b.run("return document.querySelector('.track').getBoundingClientRect().toJSON()")
@@ -64,6 +78,7 @@ def main(t):
     c.wait_files()
     g = Gateway(c).wait_ready()
     live_through_a_week(clock, g)
+    delete_outages(clock, c, g)
     b = open_page(t, g)
     b.run("location.hash = '#/?history=week'")
     b.wait_text("#timeline-gaps", "too many to draw")
