@@ -36,9 +36,11 @@ static void stand_by(struct holders *holders, struct probe *probe)
     pthread_t thread;
     (void)prctl(PR_SET_NAME, "mount-standby");
     /* Without the probe, the locks must be presumed lost. */
-    if (pthread_create(&thread, NULL, probe_mount, probe) == 0 &&
-        !lost_signal_send_until(holders, probe->ended[0]))
-        return;
+    if (pthread_create(&thread, NULL, probe_mount, probe) == 0) {
+        (void)pthread_detach(thread);
+        if (!lost_signal_send_until(holders, probe->ended[0]))
+            return;
+    }
     if (probe->is_served) {
         lost_signal_hand_over(holders);
     } else {
