@@ -38,6 +38,7 @@ class Program:
     script: str  # Holds the lock while `work` runs.
     waits: bool = False  # Whether the second instance waits.  Otherwise it exits with the status `refused`.
     refused: int = 1
+    refused_by_pid: int = 0  # The status if the holder's PID happens to exist on the second host too.
     says: str = ""  # The second instance's message.  HOST is replaced by the holder's host.
     before: str = ""  # Run on both hosts.
     pid_file: str = ""  # A file in /locks that contains its creator's pid.
@@ -154,7 +155,8 @@ def keep_out(program, what, holder, other, script):
             check(other.command.wait(0.02) is None, f"{what}: the second one does not wait:\n{other.said()}")
     else:
         status = other.wait_ended(f"{what}: the second one")
-        equal((status, other.works()), (program.refused, None), f"{what}: the second instance; output:\n{other.said()}")
+        refused = status if status and status == program.refused_by_pid else program.refused
+        equal((status, other.works()), (refused, None), f"{what}: the second instance; output:\n{other.said()}")
         check(program.says.replace("HOST", holder.name) in other.said(), f"{what}: wrong output:\n{other.said()}")
     check(holder.works(), f"{what}: the first one has it no more:\n{holder.said()}")
 

@@ -78,7 +78,7 @@ EMACS = """LINE
 """
 PROGRAMS = [
     Program("Celery beat", 'celery() { python3 -m celery "$@"; }; LINE --schedule=/root/schedule',
-            files={"/root/app.py": CELERY}, pid_file="beat.pid"),
+            files={"/root/app.py": CELERY}, pid_file="beat.pid", refused_by_pid=73),
     Program("python-daemon", "python3 service.py", files={"/root/service.py": DAEMON}, pid_file="service.pid"),
     Program("CTDB", CTDB),
     Program("rsnapshot", "sed 's/ /\\t/' line >>rsnapshot.conf; rsnapshot -c rsnapshot.conf daily",
