@@ -12,7 +12,7 @@ import threading
 import time
 
 from client_drivers import LIMIT_S, install_drivers
-from client_scenarios import run_concurrently, run_scenario, start_gateway, url_of, wait_waiters
+from client_scenarios import SHORT_WAIT_S, run_concurrently, run_scenario, start_gateway, url_of, wait_waiters
 from cluster import check, equal, run_case, wait_for
 from faulty_proxy import FaultyProxy
 
@@ -87,7 +87,7 @@ def paused_waiter_expires_and_queues_again(t):
 
 def timeout_leaves_a_shared_wait_lease(t):
     t.gateway.acquire(t.name, "rival")
-    driver, error = t.expire_wait(op="contend", waits=[2, 7200])
+    driver, error = t.expire_wait(op="contend", waits=[SHORT_WAIT_S, 7200])
     check("rival" in error, "the error does not name the holder")
     wait_waiters(t.gateway, t.name, 1)
     t.gateway.release(t.name, "rival")

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from case_http_tls import TlsGateway, make_certificate
 from client_drivers import LANGUAGES, LIMIT_S, install_drivers, run
-from client_scenarios import (START, run_concurrently, run_scenario, start_gateway, url_of,
+from client_scenarios import (SHORT_WAIT_S, START, run_concurrently, run_scenario, start_gateway, url_of,
                               wait_renewal, wait_waiters)
 from cluster import check, equal, run_case, wait_for
 from faulty_proxy import FaultyProxy
@@ -58,7 +58,7 @@ def contention(t):
     first = t.start(note='a "note" é').held()
     check('a \\"note\\" é' in json.dumps(t.show().json, ensure_ascii=False), f"the note is missing: {t.show()}")
     check(first.owner in t.start().expect("error busy"), "the error does not name the holder")
-    t.expire_wait(wait=0.3)
+    t.expire_wait(wait=SHORT_WAIT_S)
     cancelled = t.start(url_of(gateway), wait=600)
     wait_waiters(gateway, t.name, 1)
     second = t.start(url_of(gateway), wait=600)

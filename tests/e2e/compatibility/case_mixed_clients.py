@@ -16,7 +16,7 @@ from types import SimpleNamespace
 
 import released
 from client_drivers import LIMIT_S, Driver, install_drivers
-from client_scenarios import run_concurrently, start_gateway, url_of
+from client_scenarios import SHORT_WAIT_S, run_concurrently, start_gateway, url_of
 from cluster import check, equal, run_case, wait_for
 
 OLD_VERSION, OLD_LEVEL = "0.4.0", 7
@@ -39,7 +39,7 @@ def waiter_gets_the_released_lock(t):
     """A wait that times out or is cancelled leaves the queue, and a set of locks is granted after a wait."""
     cluster, names = t.service.cluster, [t.name, f"{t.name}-second"]
     holder = t.start(wait=600).held()
-    check(holder.owner in t.expire_wait(wait=0.3)[1], "the error does not name the holder")
+    check(holder.owner in t.expire_wait(wait=SHORT_WAIT_S)[1], "the error does not name the holder")
     cancelled = t.start(wait=600)
     wait_queue_length(cluster, t.name, 1)
     waiter = t.start(op="lock_all", names=names, wait=600)

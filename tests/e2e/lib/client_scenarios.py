@@ -9,6 +9,7 @@ from cluster import Failed, equal, wait_for
 from gateway import PATIENT, Gateway
 
 CONCURRENT_MAX = 16  # More scenarios at once starve each other on a small machine.
+SHORT_WAIT_S = 8  # The limit of a wait includes the first connection, which takes a new JVM seconds on a busy host.
 START = threading.Lock()  # Choosing a free port is not thread-safe.
 
 
