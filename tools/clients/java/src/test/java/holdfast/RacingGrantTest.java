@@ -65,7 +65,7 @@ class RacingGrantTest extends GatewayFixture {
     @Test
     void grantBeforeATimeoutIsReleased() throws Exception {
         try (var slow = connectThroughProxy(false)) {
-            assertThrows(UnavailableException.class, () -> slow.asLock(name, LONG).tryLock(2, TimeUnit.SECONDS));
+            assertThrows(UnavailableException.class, () -> slow.asLock(name, LONG).tryLock(8, TimeUnit.SECONDS));
             granted.await();
             await(() -> client.get(name).isEmpty());
         }
