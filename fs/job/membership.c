@@ -126,11 +126,18 @@ static bool has_only_other_opens(const struct job_search *s, struct descriptors 
            !descriptors_are_closing(d);
 }
 
+/* A process can open the file between the loss and the search. */
+static bool has_other_opens(const struct job_search *s)
+{
+    return s->job->has_other_opens ||
+           open_trace_has_others(open_trace_find(s->traces, s->job->handle));
+}
+
 /* The result is valid only if some of the budget remains.  @sharer: a PID, or 0. */
 static bool has_descriptor(struct job_search *s, struct job_process *p, uint32_t sharer)
 {
     const struct lock_job *job = s->job;
-    enum sharing sharing = job->has_other_opens ? SHARING_UNKNOWN : SHARING_ALL;
+    enum sharing sharing = has_other_opens(s) ? SHARING_UNKNOWN : SHARING_ALL;
     if (job->heirs == NULL || !descriptors_read(&p->descriptors, &s->budget) ||
         !descriptors_may_have(&p->descriptors, &job->file))
         return false;
