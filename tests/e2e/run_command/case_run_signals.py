@@ -49,6 +49,9 @@ caught = {{int(n) for n in {list(map(int, CATCHABLE))}}} - {{s.SIGCHLD, s.SIGCON
 caught = {{{int(FINISH)}}} | (set() if mode == "dies" else caught | ({{s.SIGTSTP}} if mode == "works" else set()))
 s.signal(s.SIGINT, s.SIG_DFL)
 s.pthread_sigmask(s.SIG_BLOCK, caught)
+if {IS_SLOW} and mode == "handles":  # Without wchan, only a handler shows run that the command accepts a signal.
+    for number in caught:
+        s.signal(number, print)
 os.write(log, b"%d\\n" % os.getpid())
 while mode == "works":
     os.pwrite(stamp, b"%20d" % time.monotonic_ns(), 0)
