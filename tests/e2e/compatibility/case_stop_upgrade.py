@@ -22,6 +22,7 @@ def signaled_jobs_are_killed(race, upgrade_mount):
         for job in before.values():
             break_lock(job, "job")
             job.wait_exited("holder")
+            job.host.flock("barrier")  # Version 0.7.0 saves a stop only after it has sent the signals.
         upgrade_mount()
         for label, job in after.items():
             check(not job.is_signaled("worker"), f"{label}: the upgrade has signaled a job that has its lock")
