@@ -126,6 +126,8 @@ def main(t):
         crowd.stdin.close()
     for crowd in crowds:
         equal(crowd.wait(600), 0, "exit status of a holder of many")
+    # The kernel reports the closes later.  The test stops the node before this mount, so no release may be pending.
+    wait_for("only the kept lease to remain", 600, lambda: node.wait_ready()["holds"] == 1)
 
 
 if __name__ == "__main__":
