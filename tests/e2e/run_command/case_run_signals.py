@@ -5,7 +5,7 @@ The rows are JOBS, and the columns are events.  Both oracles are outside the pro
 those of the next holder, and the job must behave as it does without `holdfast run`.
 
 An argument names another `holdfast` program to test in place, such as that of an unpacked tarball."""
-# seconds: 45
+# seconds: 60
 # sanitized: no
 import ast
 import contextlib
@@ -37,7 +37,9 @@ TERMINATIONS = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM)
 KEYS = {"Ctrl-C": (b"\x03", signal.SIGINT), "Ctrl-\\": (b"\x1c", signal.SIGQUIT), "Ctrl-Z": (b"\x1a", signal.SIGTSTP)}
 TREE_ORDERS = {"parents first": list, "children first": reversed}
 IS_SLOW = "HOLDFAST_TEST_SLOW" in os.environ  # An emulated kernel runs a sample of the table.
-TTL_S, GRACE_S = (6, 1) if IS_SLOW else (2, 0.5)
+# With this grace period, run kills a job 250 ms early, as it does by default.  A shorter period has a smaller margin,
+# which other load on the host can use up.
+TTL_S, GRACE_S = (6 if IS_SLOW else 2), 2
 
 # Arguments: DIRECTORY MODE.  "works" writes timestamps and survives all that it can.  "handles" logs its signals.
 WORKER = f"""
