@@ -198,8 +198,7 @@ static bool may_lose_fence(const struct process *p, const struct call_record *r)
 {
     const struct incidents *now = &p->mount->incidents;
     return (r->had_locks && process_may_have_lost(p)) ||
-           (now->n_unknown_renames != r->before.n_unknown_renames &&
-            now->n_lock_losses != r->before.n_lock_losses && now->n_deaths != r->before.n_deaths) ||
+           (now->n_lock_losses != r->before.n_lock_losses && now->n_deaths != r->before.n_deaths) ||
            (now->n_breaks != r->before.n_breaks &&
             (p->broken_ns != 0 || r->level < LOCK_LEVEL_LIVENESS ||
              now->n_deaths != r->before.n_deaths));
