@@ -271,7 +271,7 @@ static void test_readers_pass_yielding_writers_in_linear_time(void **state)
 {
     (void)state;
     uint64_t small_ns = overtaking_cost_ns(BASELINE_ENTRIES), large_ns = overtaking_cost_ns(16000);
-    assert_in_range(large_ns, 0, RATIO_MAX * small_ns);
+    assert_uint_in_range(large_ns, 0, RATIO_MAX * small_ns);
 }
 
 int main(int argc, char **argv)
