@@ -72,7 +72,7 @@ struct opening {
     struct query *query;   /* While QUERYING. */
     unsigned n_refusals;
     uint64_t locked_ms;          /* Loop time of the latest lock request. */
-    uint64_t connect_by_boot_ns; /* Until then, a new daemon may still be connecting; or 0. */
+    uint64_t connect_by_boot_ns; /* Until then, the mount may still be connecting; or 0. */
     struct boot_timer timer;
     LIST_ENTRY(opening) link;
     UT_hash_handle hh; /* While INTERRUPTED or RESTORED. */
@@ -123,6 +123,12 @@ static void enter(struct opening *o, enum opening_state state, uint64_t due_boot
 static uint64_t after_ms(uint64_t ms)
 {
     return clock_boot_ns(clock_system()) + ms * NS_PER_MS;
+}
+
+/* Let the mount reach the leader before a deadline counts a missing connection as an outage. */
+static void allow_connecting(struct opening *o)
+{
+    o->connect_by_boot_ns = after_ms(MIN(QUERY_MS_MIN, o->fs->options->timeout_ms));
 }
 
 static void drop_handle(struct opening *o)
@@ -273,6 +279,8 @@ query_end(struct query *q, const struct client_reply *reply, const Hf__Node **re
     free(q);
     if (o != NULL && error != 0)
         (void)fail(o, error);
+    else if (o != NULL && !client_in_touch(o->fs->client)) /* A follower has shown a quorum. */
+        allow_connecting(o);
     return error == 0 ? o : NULL;
 }
 
@@ -472,7 +480,7 @@ int wait_restore(struct fs *fs)
         o->handle = h;
         o->wait = h->wait;
         o->opened_ino = h->opened_ino;
-        o->connect_by_boot_ns = after_ms(MIN(QUERY_MS_MIN, fs->options->timeout_ms));
+        allow_connecting(o);
         enter(o, RESTORED, 0);
     }
     return 0;

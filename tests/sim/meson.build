@@ -136,6 +136,7 @@ foreach name, args : {
   'sim-quick-read-during-release': ['--seeds', '8310182-8310182', '--mounts'],
   'sim-quick-unlock-beside-lost-lock': ['--seeds', '12711109-12711109', '--jobs', '--gates'],
   'sim-quick-open-before-search': ['--seeds', '12901587-12901587', '--jobs'],
+  'sim-quick-follower-before-leader': ['--seeds', '13100018-13100018', '--waits'],
   'sim-quick-loss-before-crash': ['--seeds', '13000416-13000416', '--mounts', '--lock-first'],
   'sim-quick-waiter-during-rename': ['--seeds', '8310215-8310215', '--jobs', '--gates'],
   'sim-quick-replaced-new-leader': ['--seeds', '9220745-9220745', '--mounts'],
