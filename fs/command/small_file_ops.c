@@ -273,7 +273,7 @@ void small_file_ops_setattr_done(struct file_change *c, int error)
     struct ownership before = inode_ownership(c->inode);
     apply_attributes(c);
     if (was_lease) {
-        lease_end(left, loss_cause(LOSS_NONE));
+        leases_left(left);
         bind_inode_to_file(c->request.fs, c->inode, c->file_id);
         referent_set_leased(c->inode, false);
     }

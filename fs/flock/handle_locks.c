@@ -21,6 +21,8 @@ bool handle_lost(const struct handle *h)
     struct lock_owner *l;
     if (h->lost || (handle_lease(h) != NULL && !lease_check(h->lease)))
         return true;
+    if (h->lease != NULL && h->lease->is_leaving && lease_is_over(h->lease))
+        return true;
     /* The cluster has either the lease or the lock, so both must be valid. */
     if (referent_is(h, REFERENT_CONVERTING) &&
         (lease_is_over(h->lease) || !client_session_live(h->fs->client)))

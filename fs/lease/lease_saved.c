@@ -30,7 +30,8 @@ static void pack(const struct saved *s, struct buf *out)
     m.token = h->token;
     m.path = pack_binary(bytes_str(h->at->path));
     m.state = h->for_request ? LEASE_LIVE : (uint32_t)h->state;
-    m.left = h->left && !h->for_request;
+    /* The next daemon cannot complete the change of an ended lease if the command was never sent. */
+    m.left = h->left && !h->for_request && !(h->is_leaving && h->state == LEASE_ENDED);
     m.lost = h->lost;
     m.use = (uint32_t)h->use;
     m.locked = lease_is_locked(h);

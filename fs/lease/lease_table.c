@@ -457,9 +457,16 @@ void leases_releasing(struct lease *h, bool for_request)
 
 void leases_leaving(struct lease *h)
 {
-    h->left = true;
+    h->left = h->is_leaving = true;
     lease_changed(h);
     leases_releasing(h, true);
+}
+
+void leases_left(struct lease *h)
+{
+    h->is_leaving = false;
+    lease_changed(h);
+    lease_end(h, loss_cause(LOSS_NONE));
 }
 
 void leases_for_request(struct lease *h, bool waits)
@@ -478,7 +485,7 @@ void leases_moving(struct lease *h, const char *to)
 
 void leases_not_released(struct lease *h)
 {
-    h->left = h->for_request = h->is_taken = false;
+    h->left = h->is_leaving = h->for_request = h->is_taken = false;
     lease_changed(h);
     if (h->state != LEASE_RELEASING)
         return;

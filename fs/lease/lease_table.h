@@ -78,6 +78,9 @@ struct lease {
     /* The lease ended on purpose and its file remains: an flock or fcntl lock replaced it, or it
      * became an ordinary small file. */
     bool left;
+    /* `left` is only an intention: no result has given the holder that lock or file, so the holder
+     * still relies on the lease. */
+    bool is_leaving;
     /* The lease's file was created without permissions for group and others, as temporary files
      * are. */
     bool is_private;
@@ -263,9 +266,12 @@ void leases_observed(
  * @for_request: a pending FUSE request caused the release; see leases_for_request(). */
 void leases_releasing(struct lease *h, bool for_request);
 
-/* Mark a lease as being released by a FUSE request that keeps the lease's file. Processes that have
- * the file open are not notified of a loss. leases_not_released() undoes this. */
+/* Mark a lease as being released by a FUSE request that keeps the lease's file.  leases_left()
+ * completes this, and leases_not_released() undoes it.  Any other end of the lease is a loss. */
 void leases_leaving(struct lease *h);
+
+/* End a lease whose holder has received the lock or file that replaces it.  May free the lease. */
+void leases_left(struct lease *h);
 
 /* Record whether a pending FUSE request caused the lease's release.  If so, the lease is saved as
  * live, because a restarted daemon replays the request and must find the earlier state. */

@@ -145,7 +145,7 @@ static void on_file_renamed(struct file_change *c, int error)
     if (left != NULL && error != 0)
         leases_not_released(left);
     else if (left != NULL)
-        lease_end(left, loss_cause(LOSS_NONE)); /* May free `left`. */
+        leases_left(left);
     if (name != NULL && error == 0)
         lock_owners_leave_name(name);
     if (error == 0)

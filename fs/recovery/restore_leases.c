@@ -52,6 +52,7 @@ static void restore_one(struct lease_table *t, const struct found_lease *f)
         return;
     h->saved.place = f->place;
     h->left = m->left;
+    h->is_leaving = m->left && m->state != LEASE_ENDED;
     h->lost = m->lost;
     h->use = use_of(m);
     h->is_unheld = m->is_unheld;

@@ -12,7 +12,7 @@ from old_level import OldLevelGate
 from race_steps import break_lease_during_flock
 from races import EXCL, SHORT_TTL_MS, RequestGate, attempt, check_all, outcome, racing, syscall
 
-# seconds: 18
+# seconds: 45
 OPTIONS = None
 MS_REMOUNT = 32
 TRY_LOCK = fcntl.LOCK_EX | fcntl.LOCK_NB
@@ -180,6 +180,43 @@ def test_unconfirmed_renewal_shortens_a_lease_during_its_replacement():
         race.gate.start_applied(os.write, earlier, f"renew {SHORT_TTL_MS}ms {token}".encode())
         wait_for(lambda: attempt(b.open, "job", EXCL) == "ok")
         assert attempt(os.fsync, fd) == "ESTALE"
+
+
+def replacements(host, fd):
+    """Return the calls that turn the lease "job", which `fd` has created, into a file."""
+    return {"chmod": (os.fchmod, fd, 0o600), "rename": (host.rename, "job", "published"),
+            "flock": (fcntl.flock, fd, TRY_LOCK)}
+
+
+def test_creator_learns_of_a_lease_that_expires_during_its_replacement():
+    def check(name, crashes):
+        with racing(f"files,ttl={SHORT_TTL_MS}ms,timeout=60s", "files,ttl=10m") as race:
+            a, b = race.hosts()
+            fd = a.open("job", EXCL)
+            thread = race.gate.start_held(*replacements(a, fd)[name])
+            wait_for(lambda: attempt(b.open, "job", EXCL) == "ok")
+            if crashes:
+                kill(race.mounts[0])
+            if name == "flock":  # The kernel makes fsync wait for the other calls.
+                assert attempt(os.fsync, fd) == "ESTALE", "during the call"
+            race.gate.release()
+            outcome(thread)
+            assert attempt(os.fsync, fd) == "ESTALE", "after the call"
+
+    check_all(check, itertools.product(("chmod", "rename", "flock"), (False, True)))
+
+
+def test_descriptor_of_a_replaced_lease_stays_valid():
+    def check(name):
+        a, _ = race.hosts()
+        fd = a.open("job", EXCL)
+        assert attempt(*replacements(a, fd)[name]) == "ok"
+        assert attempt(os.fsync, fd) == "ok"
+        kill(race.mounts[0])
+        assert attempt(os.fsync, fd) == "ok"
+
+    with racing("files,ttl=10m") as race:
+        check_all(check, (("chmod",), ("rename",), ("flock",)))
 
 
 def forget_unused_inodes(mount):
