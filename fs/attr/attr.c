@@ -164,6 +164,8 @@ bool attr_inode_locked(struct fs *fs, const struct inode *inode, struct stat *re
     const struct inode *shown = inode_free_lock_at(&fs->inodes, inode->path);
     if (shown == NULL || shown->file_id != 0)
         shown = lock_file_of(fs, inode)->inode;
+    if (shown == NULL) /* The mount knew a file at the name when the lock was requested. */
+        shown = inode;
     /* The name's inode has no owner or mode before its first lookup. */
     attr_inode(shown->n_lookups > 0 ? shown : inode, ret_stat);
     ret_stat->st_nlink = 1;

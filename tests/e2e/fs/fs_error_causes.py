@@ -31,6 +31,23 @@ def test_holder_touches_a_descriptor_of_a_lease_below_level_2():
         os.utime(lock_through_ended_lease(*race.hosts()))
 
 
+def test_holder_stats_a_descriptor_of_a_lease_after_a_file_has_left_the_name():
+    with racing() as race:
+        a, b = race.hosts()
+        b.create("data")
+        fd = a.open("data")
+        b.unlink("data")
+        writer = b.open("data", os.O_CREAT | os.O_WRONLY)
+        os.write(writer, b"text")
+        b.close(writer)
+        a.open("data")  # Keeps the file's inode at the name on this mount.
+        b.unlink("data")
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        held = os.fstat(fd)
+        assert held.st_nlink == 1
+        assert held.st_ino == os.fstat(a.open("data")).st_ino == os.fstat(fd).st_ino
+
+
 def test_holder_writes_a_note_after_unlocking_its_latest_range_below_level_2():
     with racing(gate_class=NoFilesGate) as race:
         a, b = race.hosts()
