@@ -81,11 +81,9 @@ def write_while_a_lease_ends(has_lost_lease):
             wait_for(lambda: attempt(os.fsync, lease) == "ESTALE")
         fd = a.open("data", os.O_CREAT | os.O_RDWR)
         b.create("data")
-        race.gate.hold(QUERY)
-        write = Call(os.write, fd, b"text")
-        wait_for(race.gate.held_requests)
+        write = race.gate.start_applied(os.write, fd, b"text")
         b.unlink("data")
-        race.gate.deliver()
+        race.gate.release()
         assert outcome(write) == "EPERM"
         os.write(fd, b"text")
         assert b.read("data") == b"text"
