@@ -92,7 +92,9 @@ def lock_refusals(call: Call, file: File) -> Iterator[Refusal]:
 def lease_refusals(state: State, call: Call, file: File) -> Iterator[Refusal]:
     description = call.descriptor.description if call.descriptor else None
     if file.lease and description and description is file.lease.description and (file.removed or file.lease.linked):
-        yield Refusal(Difference.LEASES, (ESTALE,))
+        # With `files`, a non-blocking flock reports every failure as a busy lock.
+        is_try = call.op == "flock" and call.lock and not call.blocking
+        yield Refusal(Difference.LEASES, (EAGAIN if is_try else ESTALE,))
 
     # Descendants have the creator's rights only while the processes between them are alive, so they may be refused.
     if (lease := file.active_lease) and call.op in LOCKING and call.lock:
