@@ -40,6 +40,7 @@ struct session_record {
     uint64_t wait_ttl_ms;  /* 0 unless it is a wait lease. */
     struct mount *mount;   /* NULL if another kind of client has opened it. */
     uint64_t broken_index; /* Where another client last ended one of its session holds. */
+    uint64_t lapsed_index; /* Where it last expired. */
     struct told *told;
     size_t n_told;
 };
@@ -306,9 +307,17 @@ session_opened(struct world *w, const struct lock_command *c, const struct lock_
         .id = r->session_id, .deadline_ns = r->deadline_ns, .mount = world_mount_of(w, c->host)};
 }
 
+uint64_t world_lapsed_index(const struct world *w, uint64_t session_id)
+{
+    const struct session_record *s = session_at(w->ledger, session_id);
+    return s != NULL ? s->lapsed_index : 0;
+}
+
 static void session_over(struct world *w, const struct lock_effect *e, uint64_t stamp_ns)
 {
-    const struct session_record *s = session_at(w->ledger, e->session_id);
+    struct session_record *s = session_at(w->ledger, e->session_id);
+    if (s != NULL)
+        s->lapsed_index = w->ledger->index;
     /* A wait lease without waiters may end early.  refusal_check() covers one with waiters. */
     if (s != NULL && s->wait_ttl_ms == 0 && stamp_ns < s->deadline_ns)
         world_fail(w, "session %llu is over at %llu, promised until %llu",

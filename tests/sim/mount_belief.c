@@ -382,7 +382,11 @@ static bool visit_rival(void *arg, const struct lock_hold_view *h)
 {
     struct rival_search *s = arg;
     const struct mount *m = s->process->mount;
-    if (!h->lapsed && (h->ttl_ms != 0 || !s->leases_only) &&
+    /* A read does not see a session's holds between its expiry and its resumption. */
+    bool has_lapsed =
+        h->lapsed || (h->ttl_ms == 0 && world_lapsed_index(m->site.world, h->session_id) >
+                                            s->process->call.since_index);
+    if (!has_lapsed && (h->ttl_ms != 0 || !s->leases_only) &&
         h->start < part_start(s->want->to + 1) && h->end >= part_start(s->want->from) &&
         (h->mode == LOCK_EXCLUSIVE || s->want->mode == EXCLUSIVE) &&
         world_mount_of(m->site.world, h->owner) != m)

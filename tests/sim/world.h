@@ -100,6 +100,8 @@ uint64_t world_last_token(const struct world *w);
 bool world_lease_ends_within(const struct world *w, uint64_t token, uint64_t span_ns);
 /* Return the log index at which a token was granted; 0 if it was not. */
 uint64_t world_granted_index(const struct world *w, uint64_t token);
+/* Return the log index at which a session last expired; 0 if it never has. */
+uint64_t world_lapsed_index(const struct world *w, uint64_t session_id);
 
 /* Record that close(2) has returned and ended all flock and fcntl locks of a process. */
 void world_closed(struct world *w, const struct mount *m, uint32_t pid);
