@@ -104,6 +104,21 @@ static struct lock_owner *lock_owner_find_fcntl(const struct handle *h, uint64_t
     return NULL;
 }
 
+/* The path of a renamed lease does not lead to its lock owners, which keep the old one. */
+static struct lock_owner *lock_owner_find_on_lease(const struct handle *h, uint64_t kernel_owner)
+{
+    const struct lease *lease =
+        inode_is_lease(h->inode) ? leases_find(&h->fs->leases, h->inode->id) : NULL;
+    struct lock_owner *l;
+    if (lease == NULL || h->lost || lease_is_over(lease))
+        return NULL;
+    LIST_FOREACH(l, &lease->lockers, in_lease) {
+        if (l->kind == LOCK_OWNER_FCNTL && l->kernel_owner == kernel_owner && !l->is_closed)
+            return l;
+    }
+    return NULL;
+}
+
 struct lock_owner *
 lock_owner_find(const struct handle *h, enum lock_owner_kind kind, uint64_t kernel_owner)
 {
@@ -113,7 +128,10 @@ lock_owner_find(const struct handle *h, enum lock_owner_kind kind, uint64_t kern
             (kind == LOCK_OWNER_FLOCK || l->kernel_owner == kernel_owner))
             return l;
     }
-    return kind == LOCK_OWNER_FCNTL ? lock_owner_find_fcntl(h, kernel_owner) : NULL;
+    if (kind != LOCK_OWNER_FCNTL)
+        return NULL;
+    l = lock_owner_find_fcntl(h, kernel_owner);
+    return l != NULL ? l : lock_owner_find_on_lease(h, kernel_owner);
 }
 
 void lock_owner_changed(struct lock_owner *l)

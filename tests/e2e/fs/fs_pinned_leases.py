@@ -184,6 +184,28 @@ def test_every_descriptor_of_an_fcntl_lock_reports_the_end_of_a_renamed_lease():
         assert [attempt(os.fsync, fd) for fd in (first, second)] == ["ESTALE"] * 2
 
 
+def test_any_descriptor_of_a_renamed_lease_releases_an_fcntl_lock():
+    def is_locked(fd):
+        whole_file = struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
+        return struct.unpack_from("h", fcntl.fcntl(fd, fcntl.F_OFD_GETLK, whole_file))[0] != fcntl.F_UNLCK
+
+    def check(call):
+        a, b = race.hosts()
+        first, second = pinned(a), a.open("job")
+        fcntl.lockf(first, TRY)
+        a.rename("job", "moved")
+        assert is_locked(first)
+        if call == "close":
+            a.close(second)
+        else:
+            fcntl.lockf(second, fcntl.LOCK_UN)
+        assert not is_locked(first)
+        check_is_lease(a, b, "moved")
+
+    with racing() as race:
+        check_all(check, (("unlock",), ("close",)))
+
+
 def test_waiting_owner_locks_the_name_after_the_release():
     with racing() as race:
         a, b = race.hosts()
