@@ -180,6 +180,7 @@ class Model:
             d.file = d.opened = self.create(d)
             self.displace(name)
             d.file.lease, d.file.lessee = d, process
+            self.look_up(process, name)
         elif file is None:
             d.opened_free_name, d.creates_on_close = True, bool(flags & os.O_TRUNC)
         elif file.is_stored or file.lease:

@@ -103,6 +103,10 @@ def is_lock_open(model: Model, wanted: Lock, step: Step) -> bool:
         return False
     if any(d in waiter.descriptions for waiter in file.waiters):
         return True  # The call races with the waiter's grant.
+    if wanted.op == "setlk" and step.args[1] != "unlock" and any(
+            other is not d and other.has_requested_setlk and model.is_same(d, other) and not model.holds(other)
+            for other in process.descriptors.values()):
+        return True  # The descriptor of the process's earlier fcntl lock may report the loss of this one too.
     if file.backs_locks_of(process):
         # The grants have no order, so a waiter races with a second one, and with an flock call that replaces a lock.
         replaces = wanted.op == "flock" and step.args[1] != "unlock" and any(
