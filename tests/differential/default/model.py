@@ -212,6 +212,7 @@ class Model:
                 self.displace(d.name)  # The mount may store the file in the background, without seeing it.
                 d.is_displaced = True
                 self.store(process, file, d)
+                d.file, d.candidate = None, file  # Another process may still have the descriptor.
 
     def do_fork(self, parent: Process, name: str) -> None:
         self.processes[name] = Process(name, parent.mount, parent.user, parent.on_mount.fork(), parent.on_disk.fork(),
