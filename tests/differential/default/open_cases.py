@@ -57,6 +57,8 @@ def is_skipped(model: Model, process: Process, step: Step, d: Description | None
         return True
     if op in ("setlk", "close") and is_fcntl_owner_open(model, process, d):
         return True
+    if op in CHANGES and d and d.is_of_lease and file and file.lease and file is not d.opened and model.holds(d):
+        return True  # The model does not bind the descriptor of an ended lease to a later one that it has locked.
     if op == "pwrite" and file and file.lease:  # The model does not join the writes of a note.
         return d.note_end >= 0 if d.flags & os.O_APPEND else d.note_end == int(step.args[2])
     if op in LOCKING:
@@ -103,14 +105,14 @@ def is_lock_open(model: Model, wanted: Lock, step: Step) -> bool:
     d, process = wanted.descriptions[0], wanted.process
     if d.file and d.file.all_names and not model.names_of(d.file) and d.locks_name is not False:
         return True  # The descriptor locks the name under which its mount has last seen the file.
+    if wanted.op == "setlk" and step.args[1] != "unlock" and any(
+            other is not d and other.has_requested_setlk and not model.holds(other) and
+            (other.name == d.name or model.is_same(d, other)) for other in process.descriptors.values()):
+        return True  # The descriptor of the process's earlier fcntl lock may report the loss of this one too.
     if (file := model.lock_target(d)) is None:
         return False
     if any(d in waiter.descriptions for waiter in file.waiters):
         return True  # The call races with the waiter's grant.
-    if wanted.op == "setlk" and step.args[1] != "unlock" and any(
-            other is not d and other.has_requested_setlk and model.is_same(d, other) and not model.holds(other)
-            for other in process.descriptors.values()):
-        return True  # The descriptor of the process's earlier fcntl lock may report the loss of this one too.
     if file.backs_locks_of(process):
         # The grants have no order, so a waiter races with a second one, and with an flock call that replaces a lock.
         replaces = wanted.op == "flock" and step.args[1] != "unlock" and any(
