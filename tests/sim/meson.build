@@ -137,6 +137,7 @@ foreach name, args : {
   'sim-quick-unlock-beside-lost-lock': ['--seeds', '12711109-12711109', '--jobs', '--gates'],
   'sim-quick-open-before-search': ['--seeds', '12901587-12901587', '--jobs'],
   'sim-quick-follower-before-leader': ['--seeds', '13100018-13100018', '--waits'],
+  'sim-quick-deadline-during-transfer': ['--seeds', '13301637-13301637', '--waits'],
   'sim-quick-expiry-during-rename': ['--seeds', '13200204-13200204', '--waits'],
   'sim-quick-loss-before-crash': ['--seeds', '13000416-13000416', '--mounts', '--lock-first'],
   'sim-quick-waiter-during-rename': ['--seeds', '8310215-8310215', '--jobs', '--gates'],

@@ -117,6 +117,7 @@ bool outage_lacks_quorum(struct world *w)
 {
     const struct node *leader = check_leader_ready(w);
     return leader == NULL || serving_nodes(w, leader) == 0 ||
+           replica_view(leader->replica).term != w->service.term || /* Since the last sample. */
            w->now_ns <= w->service.since_ns + 2 * SAMPLE_NS;
 }
 
