@@ -15,12 +15,8 @@ CHANGES = ("open", "pwrite", "ftruncate", "link", "rename", "unlink")
 
 def may_be_busy(model: Model, process: Process, step: Step) -> bool:
     """Whether both success and EBUSY are correct."""
-    files = [model.names.get(name) for name in step.args] if step.op in ("rename", "unlink") else []
-    # A locked file gets a name that stays awaited.
-    if step.op == "rename" and files[0] and files[0].locks and files[1] and any(
-            waiter.is_of_name for waiter in files[1].waiters):
-        return True
     # Another mount holds a file that has several names.
+    files = [model.names.get(name) for name in step.args] if step.op in ("rename", "unlink") else []
     return any(lock.process.mount != process.mount and
                (lock.is_of_name is not False or (step.op == "rename" and file is files[0]))
                for file in files if file and len(model.names_of(file)) > 1 for lock in file.locks)
