@@ -18,6 +18,15 @@ bool lease_lock_is_lost(const struct handle *h)
         if (lock_owner_locks_lease(l) && l->adopted->lost)
             return true;
     }
+    /* An fcntl owner belongs to its first descriptor, but can have locked through others too. */
+    const struct lease *lease =
+        inode_is_lease(h->inode) ? leases_find(&h->fs->leases, h->inode->id) : NULL;
+    if (lease == NULL || !lease->lost)
+        return false;
+    LIST_FOREACH(l, &lease->lockers, in_lease) {
+        if (lock_owner_has_used(l, h))
+            return true;
+    }
     return false;
 }
 

@@ -331,9 +331,7 @@ class Model:
         file = self.lock_target(d)
         refuse_if(d.flags & os.O_ACCMODE == os.O_RDONLY, EBADF)
         d.creates_on_close = False
-        # Only the first descriptor of an fcntl lock tells its loss from a name without a lease.
-        is_later = any(d in lock.descriptions[1:] for lock in self.ended)
-        refuse_if(d.is_lost or d.is_void, ESTALE, *(ENOENT,) * is_later)
+        refuse_if(d.is_lost or d.is_void, ESTALE)
         refuse_if(d.is_of_lease and file is not d.opened, ESTALE, EPERM, ENOENT)
         if not file or not file.lease:
             has_expired = any(name == d.name and process.descends_from(holder) for holder, name in self.expired)

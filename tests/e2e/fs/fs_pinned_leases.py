@@ -184,6 +184,17 @@ def test_every_descriptor_of_an_fcntl_lock_reports_the_end_of_a_renamed_lease():
         assert [attempt(os.fsync, fd) for fd in (first, second)] == ["ESTALE"] * 2
 
 
+def test_later_descriptor_of_a_lost_fcntl_lock_accepts_no_command():
+    with racing() as race:
+        a, _ = race.hosts()
+        first, second = pinned(a), a.open("job")
+        fcntl.lockf(first, TRY)
+        fcntl.lockf(second, SHARE)
+        race.break_lock(a, "job")
+        wait_for(lambda: attempt(os.fsync, second) == "ESTALE")
+        assert [attempt(os.write, second, command) for command in (b"release", b"renew")] == ["ESTALE"] * 2
+
+
 def test_any_descriptor_of_a_renamed_lease_releases_an_fcntl_lock():
     def is_locked(fd):
         whole_file = struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
