@@ -14,7 +14,7 @@ components:
 images:
 - name: holdfast
   newName: registry.example.com/holdfast
-  newTag: 0.9.0
+  newTag: 1.0.0
 # Who may lock what: holdfast-policy(5).
 configMapGenerator:
 - name: holdfast-gateway

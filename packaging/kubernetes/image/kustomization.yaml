@@ -3,4 +3,4 @@ apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 images:
 - name: holdfast
-  newTag: 0.9.0
+  newTag: 1.0.0

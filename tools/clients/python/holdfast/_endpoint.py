@@ -42,7 +42,7 @@ class Endpoint:
         self.failures: dict[Address, float] = {}
         self._port, self._prefix = url.port or (443 if self.secure else 80), url.path
         self._headers = (f"Host: {url.netloc.encode('idna').decode()}\r\nAccept-Encoding: identity\r\n"
-                         "User-Agent: holdfast-python/0.9.0\r\n")
+                         "User-Agent: holdfast-python/1.0.0\r\n")
 
     def encode(self, path: str, headers: str, body: str) -> bytes:
         """Return a POST request, or GET if `body` is empty.  The body must be ASCII."""

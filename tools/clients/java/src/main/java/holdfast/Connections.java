@@ -42,7 +42,7 @@ final class Connections implements AutoCloseable {
 
     /** Starts to build a POST, or a GET if the body is null. */
     HttpRequest.Builder request(String path, String authorization, Fields body) {
-        var request = HttpRequest.newBuilder().header("User-Agent", "holdfast-java/0.9.0");
+        var request = HttpRequest.newBuilder().header("User-Agent", "holdfast-java/1.0.0");
         if (authorization != null) {
             request.header("Authorization", authorization);
         }
