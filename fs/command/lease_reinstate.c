@@ -35,8 +35,8 @@ struct lock_owner *lease_reinstate_find(const struct fuse_request *r, const stru
     FOREACH_OWNER(l, cluster_lacks_pins(r->fs) ? NULL : lock_file_of(r->fs, h->inode)) {
         if (l->replacement == REPLACEMENT_NONE || l->ranges.n == 0 || l->handle->lease == NULL)
             continue;
-        if (l->handle == h ||
-            (lock_owner_of_handle(h) == NULL && fuse_request_owns(r, l->handle->lease)))
+        const struct lock_owner *own = lock_owner_of_handle(h);
+        if (l->handle == h || ((own == NULL || own == l) && fuse_request_owns(r, l->handle->lease)))
             return l;
     }
     return NULL;

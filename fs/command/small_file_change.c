@@ -30,7 +30,7 @@ static struct lock_owner *descriptor_lock(const struct file_change *c)
     if (c->handle != NULL)
         return lock_owner_of_handle(c->handle);
     struct lock_owner *l = c->holder;
-    return l != NULL && l->handle != NULL && lock_owner_uses_inode(l, c->inode) ? l : NULL;
+    return l != NULL && lock_owner_uses_inode(l, c->inode) ? l : NULL;
 }
 
 struct file_change *file_change_new(fuse_req_t req,

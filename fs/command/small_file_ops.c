@@ -390,7 +390,7 @@ static bool has_locked(fuse_req_t req, const struct inode *inode, const struct h
         return true;
     const struct lock_owner *l =
         lock_owner_find_authorized(fs, &name, fuse_req_ctx(req)->uid, &caller);
-    return l != NULL && l->handle != NULL && l->handle->inode == inode;
+    return l != NULL && lock_owner_uses_inode(l, inode);
 }
 
 /* Return true if the caller's descriptor of the inode has lost its lock. */
@@ -403,7 +403,7 @@ static bool has_lost_lock(fuse_req_t req, const struct inode *inode)
         return false;
     (void)process_identify(fs->processes, (uint32_t)fuse_req_ctx(req)->pid, &caller);
     FOREACH_OWNER(l, f) {
-        if (l->lost && l->notice != NOTICE_DISMISSED && l->handle->inode == inode &&
+        if (l->lost && l->notice != NOTICE_DISMISSED && lock_owner_uses_inode(l, inode) &&
             lock_owner_authorized(l, fuse_req_ctx(req)->uid, &caller))
             return !lock_owner_check(l);
     }

@@ -150,15 +150,11 @@ void fs_set_client(struct fs *fs, struct client *client)
 
 static void handle_free_all(struct fs *fs)
 {
-    struct handle *h, *next;
-    LIST_FOREACH_SAFE(h, &fs->handles, link, next) {
-        handle_ref(h);
-        lock_owners_forget(h); /* Lock owners hold references to other handles. */
-        next = LIST_NEXT(h, link);
-        handle_unref(fs, h);
-    }
-    while ((h = LIST_FIRST(&fs->handles)) != NULL)
+    struct handle *h;
+    while ((h = LIST_FIRST(&fs->handles)) != NULL) {
+        lock_owners_forget(h);
         handle_unref(fs, h); /* No request is pending, so the last reference is the kernel's. */
+    }
 }
 
 void fs_deinit(struct fs *fs)

@@ -1,21 +1,5 @@
 #include "fs/flock/handle_locks.h"
 
-/* Return true if the descriptor has used a lock on its lease, which has ended.  The lease's path does
- * not lead to that lock after a rename, because lock owners keep the old one. */
-static bool has_used_ended_lease(const struct handle *h)
-{
-    struct lease *lease =
-        inode_is_lease(h->inode) ? leases_find(&h->fs->leases, h->inode->id) : NULL;
-    const struct lock_owner *l;
-    if (lease == NULL)
-        return false;
-    LIST_FOREACH(l, &lease->lockers, in_lease) {
-        if (lock_owner_has_used(l, h) && !lease_check(lease))
-            return true;
-    }
-    return false;
-}
-
 bool handle_lost(const struct handle *h)
 {
     struct lock_owner *l;
@@ -27,16 +11,11 @@ bool handle_lost(const struct handle *h)
     if (referent_is(h, REFERENT_CONVERTING) &&
         (lease_is_over(h->lease) || !client_session_live(h->fs->client)))
         return true;
-    LIST_FOREACH(l, &h->lock_owners, in_handle) {
+    FOREACH_LINKED_OWNER(l, h) {
         if (l->ranges.n > 0 && !lock_owner_check(l))
             return true;
     }
-    const struct lock_file *f = h->was_locked ? lock_file_of(h->fs, h->inode) : NULL;
-    for (l = f != NULL ? LIST_FIRST(&f->fcntl) : NULL; l != NULL; l = LIST_NEXT(l, in_fcntl)) {
-        if (l->ranges.n > 0 && lock_owner_has_used(l, h) && !lock_owner_check(l))
-            return true;
-    }
-    return h->was_locked && has_used_ended_lease(h);
+    return false;
 }
 
 bool handle_owns(const struct handle *h, uint64_t token, struct bytes owner)
@@ -44,7 +23,7 @@ bool handle_owns(const struct handle *h, uint64_t token, struct bytes owner)
     const struct lock_owner *l;
     if (h->lease != NULL && h->lease->token == token)
         return true;
-    LIST_FOREACH(l, &h->lock_owners, in_handle) {
+    FOREACH_LINKED_OWNER(l, h) {
         if (l->adopted != NULL ? l->adopted->token == token
                                : bytes_equal(bytes_str(l->text), owner))
             return true;

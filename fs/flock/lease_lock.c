@@ -14,17 +14,8 @@
 bool lease_lock_is_lost(const struct handle *h)
 {
     const struct lock_owner *l;
-    LIST_FOREACH(l, &h->lock_owners, in_handle) {
+    FOREACH_LINKED_OWNER(l, h) {
         if (lock_owner_locks_lease(l) && l->adopted->lost)
-            return true;
-    }
-    /* An fcntl owner belongs to its first descriptor, but can have locked through others too. */
-    const struct lease *lease =
-        inode_is_lease(h->inode) ? leases_find(&h->fs->leases, h->inode->id) : NULL;
-    if (lease == NULL || !lease->lost)
-        return false;
-    LIST_FOREACH(l, &lease->lockers, in_lease) {
-        if (lock_owner_has_used(l, h))
             return true;
     }
     return false;
@@ -166,7 +157,7 @@ static void lock(struct lock_request *r, struct lease *lease)
         else
             lease_lock_wake(lock_request_fs(r), lease); /* The request may be a downgrade. */
         lock_owner_set_process(l, r->request.caller.uid, r->process);
-        lock_owner_set(l, r->want.start, r->want.end, r->want.mode);
+        lock_request_apply(r);
         lock_request_finish(r, 0);
         return;
     }

@@ -77,62 +77,165 @@ void lock_owner_granted_on(struct lock_owner *l, uint64_t file_id)
     lock_owner_changed(l);
 }
 
-bool lock_owner_has_used(const struct lock_owner *l, const struct handle *h)
+/* ---- Links ---- */
+
+static bool is_linked(const struct lock_owner *l, const struct handle *h)
 {
-    size_t i = 0;
-    while (i < l->n_used && l->used[i] != h->number)
-        i++;
-    return i < l->n_used;
+    const struct lock_owner *other;
+    FOREACH_LINKED_OWNER(other, h) {
+        if (other == l)
+            return true;
+    }
+    return false;
 }
 
-/* A lost owner stays with the descriptors that it has used.  Any other descriptor gets a new owner,
- * whose locks survive the close of the lost descriptors. */
-static struct lock_owner *lock_owner_find_fcntl(const struct handle *h, uint64_t kernel_owner)
+static void add_link(struct lock_owner *l, struct handle *h)
 {
-    struct lock_file *f = lock_file_of(h->fs, h->inode);
-    struct lock_owner *l;
-    if (f == NULL)
-        return NULL;
-    LIST_FOREACH(l, &f->fcntl, in_fcntl) {
-        bool is_lost = (l->lost && l->notice != NOTICE_NONE) ||
-                       (lock_owner_locks_lease(l) && lease_is_over(l->adopted));
-        if (l->kernel_owner != kernel_owner || l->is_closed)
+    struct lock_link *link = xmalloc(sizeof *link);
+    *link = (struct lock_link){.owner = l, .handle = h};
+    TAILQ_INSERT_TAIL(&l->links, link, in_owner);
+    LIST_INSERT_HEAD(&h->links, link, in_handle);
+    lock_owner_changed(l);
+}
+
+static void remove_link(struct lock_owner *l, struct lock_link *link)
+{
+    TAILQ_REMOVE(&l->links, link, in_owner);
+    LIST_REMOVE(link, in_handle);
+    free(link);
+    l->handle = TAILQ_EMPTY(&l->links) ? NULL : TAILQ_FIRST(&l->links)->handle;
+    lock_owner_changed(l);
+}
+
+static void remove_additional_links(struct lock_owner *l)
+{
+    while (lock_owner_has_several_links(l))
+        remove_link(l, TAILQ_LAST(&l->links, lock_link_list));
+}
+
+void lock_owner_link(struct lock_owner *l, struct handle *h)
+{
+    if (is_linked(l, h))
+        return;
+    assert(l->handle != NULL && !h->closed);
+    add_link(l, h);
+    /* The first link of an unpinned lease's adopter keeps a second owner from adopting it too. */
+    bool has_lock =
+        l->ranges.n > 0 || l->lost || (l->adopted != NULL && !lock_owner_locks_lease(l));
+    if (!has_lock)
+        remove_link(l, TAILQ_FIRST(&l->links));
+}
+
+bool lock_owner_unlink(struct lock_link *link)
+{
+    bool has_others = lock_owner_has_several_links(link->owner);
+    if (has_others)
+        remove_link(link->owner, link);
+    return has_others;
+}
+
+void lock_owner_each_handle(const struct lock_owner *l, void (*visit)(struct handle *h))
+{
+    const struct lock_link *link;
+    TAILQ_FOREACH(link, &l->links, in_owner)
+        visit(link->handle);
+}
+
+bool lock_owner_uses_inode(const struct lock_owner *l, const struct inode *inode)
+{
+    const struct lock_link *link;
+    TAILQ_FOREACH(link, &l->links, in_owner) {
+        if (link->handle->inode == inode)
+            return true;
+    }
+    return false;
+}
+
+/* ---- The owner for a request ---- */
+
+/* A lost owner stays with its links.  Any other descriptor gets a new owner, whose locks survive the
+ * close of the lost descriptors. */
+static bool is_joinable(const struct lock_owner *l, uint64_t kernel_owner)
+{
+    bool is_lost = (l->lost && l->notice != NOTICE_NONE) ||
+                   (lock_owner_locks_lease(l) && lease_is_over(l->adopted));
+    return l->kind == LOCK_OWNER_FCNTL && l->kernel_owner == kernel_owner && !l->is_closed &&
+           !is_lost;
+}
+
+/* Return the lease of this mount that the descriptor was opened on, or NULL. */
+static struct lease *opened_lease(const struct handle *h)
+{
+    return inode_is_lease(h->inode) ? leases_find(&h->fs->leases, h->inode->id) : NULL;
+}
+
+/* Find the fcntl owner that a process has on the descriptor's file through other descriptors.  The
+ * owners of a renamed lease keep its old path, which neither leads to them nor is locked by them. */
+static struct lock_owner *find_on_file(const struct handle *h, uint64_t kernel_owner)
+{
+    const struct lease *lease = opened_lease(h);
+    const struct lock_file *f = lock_file_of(h->fs, h->inode);
+    struct lock_owner *l, *unused = NULL;
+    for (l = lease != NULL ? LIST_FIRST(&lease->lockers) : NULL; l != NULL;
+         l = LIST_NEXT(l, in_lease)) {
+        if (is_joinable(l, kernel_owner))
+            return l;
+    }
+    for (l = f != NULL ? LIST_FIRST(&f->fcntl) : NULL; l != NULL; l = LIST_NEXT(l, in_fcntl)) {
+        bool has_left = lock_owner_locks_lease(l) && f->file_id == 0 &&
+                        strcmp(l->adopted->at->path, h->inode->path) != 0;
+        if (!is_joinable(l, kernel_owner) || has_left)
             continue;
-        if (lock_owner_has_used(l, h) || !(h->lost || is_lost))
+        if (lock_owner_is_in_use(l))
             return l;
+        unused = unused != NULL ? unused : l;
     }
-    return NULL;
+    return unused;
 }
 
-/* The path of a renamed lease does not lead to its lock owners, which keep the old one. */
-static struct lock_owner *lock_owner_find_on_lease(const struct handle *h, uint64_t kernel_owner)
+static struct lock_owner *
+find_linked(const struct handle *h, enum lock_owner_kind kind, uint64_t kernel_owner)
 {
-    const struct lease *lease =
-        inode_is_lease(h->inode) ? leases_find(&h->fs->leases, h->inode->id) : NULL;
-    struct lock_owner *l;
-    if (lease == NULL || h->lost || lease_is_over(lease))
-        return NULL;
-    LIST_FOREACH(l, &lease->lockers, in_lease) {
-        if (l->kind == LOCK_OWNER_FCNTL && l->kernel_owner == kernel_owner && !l->is_closed)
+    struct lock_owner *l, *unused = NULL;
+    FOREACH_LINKED_OWNER(l, h) {
+        if (l->kind != kind || l->is_closed ||
+            (kind == LOCK_OWNER_FCNTL && l->kernel_owner != kernel_owner))
+            continue;
+        if (lock_owner_is_in_use(l))
             return l;
+        unused = unused != NULL ? unused : l;
     }
-    return NULL;
+    return unused;
 }
 
 struct lock_owner *
 lock_owner_find(const struct handle *h, enum lock_owner_kind kind, uint64_t kernel_owner)
 {
-    struct lock_owner *l;
-    LIST_FOREACH(l, &h->lock_owners, in_handle) {
-        if (l->kind == kind && !l->is_closed &&
-            (kind == LOCK_OWNER_FLOCK || l->kernel_owner == kernel_owner))
-            return l;
-    }
-    if (kind != LOCK_OWNER_FCNTL)
-        return NULL;
-    l = lock_owner_find_fcntl(h, kernel_owner);
-    return l != NULL ? l : lock_owner_find_on_lease(h, kernel_owner);
+    struct lock_owner *own = find_linked(h, kind, kernel_owner);
+    if (kind == LOCK_OWNER_FLOCK || h->lost || (own != NULL && lock_owner_is_in_use(own)))
+        return own;
+    struct lock_owner *other = find_on_file(h, kernel_owner);
+    return own == NULL || (other != NULL && lock_owner_is_in_use(other)) ? other : own;
 }
+
+/* Return true if the descriptor's lease has ended or its name was removed.  Another mount's lease
+ * counts too, because this mount gets no lock on it while it lasts. */
+static bool refers_to_nothing(const struct handle *h)
+{
+    const struct lease *lease = handle_lease(h) != NULL ? h->lease : opened_lease(h);
+    if (referent_is_removed(h) || (lease != NULL && !lease->left && lease_is_over(lease)))
+        return true;
+    return lease == NULL && inode_is_lease(h->inode) && h->inode->file_id == 0;
+}
+
+struct lock_owner *
+lock_owner_find_to_release(const struct handle *h, enum lock_owner_kind kind, uint64_t kernel_owner)
+{
+    return refers_to_nothing(h) ? find_linked(h, kind, kernel_owner)
+                                : lock_owner_find(h, kind, kernel_owner);
+}
+
+/* ---- State ---- */
 
 void lock_owner_changed(struct lock_owner *l)
 {
@@ -145,6 +248,8 @@ void lock_owner_set(struct lock_owner *l, uint64_t start, uint64_t end, enum ran
     if (l->ranges.n == 0 && l->replacement == REPLACEMENT_DONE)
         l->replacement = REPLACEMENT_NONE;
     lock_owner_changed(l);
+    if (l->ranges.n == 0 && !l->lost)
+        remove_additional_links(l);
 }
 
 static char *make_text(struct fs *fs, enum lock_owner_kind kind, struct process_id process)
@@ -188,6 +293,7 @@ struct lock_owner *lock_owner_alloc(struct fs *fs,
     l->file = lock_file_get(fs, target);
     lock_file_ref(l->file);
     lock_owner_ranges_init(l);
+    TAILQ_INIT(&l->links);
     TAILQ_INIT(&l->requests);
     saved_begin(&fs->saved, &l->saved, &lock_owner_saved_type, 0);
     return l;
@@ -197,7 +303,7 @@ void lock_owner_attach(struct lock_owner *l)
 {
     assert(l->handle != NULL);
     file_join(l);
-    LIST_INSERT_HEAD(&l->handle->lock_owners, l, in_handle);
+    add_link(l, l->handle);
     owner_index_add(l);
     if (l->lost)
         LIST_INSERT_HEAD(&l->file->fs->lost_owners, l, in_lost);
@@ -239,48 +345,6 @@ struct lock_owner *lock_owner_new(struct handle *h,
     return l;
 }
 
-void lock_owner_use_handle(struct lock_owner *l, struct handle *h)
-{
-    struct handle *old = l->latest;
-    if (h == l->handle || h == old)
-        return;
-    if (!lock_owner_has_used(l, h)) {
-        ARRAY_RESERVE(l->used, l->n_used, l->n_used_alloc);
-        l->used[l->n_used++] = h->number;
-    }
-    handle_ref(h);
-    l->latest = h;
-    lock_owner_changed(l);
-    if (old != NULL)
-        handle_unref(l->file->fs, old);
-}
-
-void lock_owner_each_handle(const struct lock_owner *l, void (*visit)(struct handle *h))
-{
-    if (l->handle != NULL)
-        visit(l->handle);
-    for (size_t i = 0; i < l->n_used; i++) {
-        struct handle *h = handle_find(l->file->fs, l->used[i]);
-        if (h != NULL && !h->closed)
-            visit(h);
-    }
-}
-
-bool lock_owner_move(struct lock_owner *l)
-{
-    struct handle *h = l->latest;
-    if (h == NULL || h->closed)
-        return false;
-    assert(l->handle != NULL && l->handle != h);
-    LIST_REMOVE(l, in_handle);
-    LIST_INSERT_HEAD(&h->lock_owners, l, in_handle);
-    l->handle = h;
-    l->latest = NULL;
-    lock_owner_changed(l);
-    handle_unref(l->file->fs, h); /* The kernel's reference keeps `h` alive. */
-    return true;
-}
-
 /* Return true if the owner has a valid hold of its own on the whole file. */
 static bool can_cover(const struct lock_owner *l)
 {
@@ -292,7 +356,7 @@ struct lock_owner *lock_owner_find_covering(const struct handle *h,
                                             struct process_id process)
 {
     struct lock_owner *l;
-    LIST_FOREACH(l, &h->lock_owners, in_handle) {
+    FOREACH_LINKED_OWNER(l, h) {
         if (l->kind != kind && can_cover(l) && process.pid != 0 &&
             process_equal(l->process, process))
             return l;
@@ -358,20 +422,18 @@ void lock_owner_detach(struct lock_owner *l)
     lock_owner_unlock_lease(l);
     byte_ranges_uncount(&l->ranges);
     file_leave(l);
-    LIST_REMOVE(l, in_handle);
     owner_index_remove(l);
     if (l->lost)
         LIST_REMOVE(l, in_lost);
-    l->handle = NULL;
-    lock_owner_changed(l);
+    remove_additional_links(l);
+    remove_link(l, TAILQ_FIRST(&l->links));
     lock_owner_unref(l);
 }
 
 void lock_owners_forget(struct handle *h)
 {
-    struct lock_owner *l;
-    while ((l = LIST_FIRST(&h->lock_owners)) != NULL)
-        lock_owner_detach(l);
+    while (!LIST_EMPTY(&h->links))
+        lock_owner_detach(LIST_FIRST(&h->links)->owner);
 }
 
 void lock_owner_ref(struct lock_owner *l)
@@ -400,11 +462,8 @@ void lock_owner_unref(struct lock_owner *l)
         l->covered_by->covers = NULL;
         lock_owner_unref(l->covered_by);
     }
-    if (l->latest != NULL)
-        handle_unref(l->file->fs, l->latest);
     lock_file_unref(l->file);
     byte_ranges_deinit(&l->ranges);
-    free(l->used);
     free(l->successors);
     free(l->path);
     free(l);
@@ -541,39 +600,27 @@ struct lock_owner *lock_owner_find_authorized(struct fs *fs,
     return l;
 }
 
-/* Return an fcntl owner that holds a lock through `h`, but is attached to another descriptor. */
-static struct lock_owner *holder_that_used(const struct handle *h)
-{
-    FOREACH_OWNER(l, lock_file_of(h->fs, h->inode)) {
-        if (lock_owner_holds(l) && !l->lost && lock_owner_has_used(l, h))
-            return l;
-    }
-    return NULL;
-}
-
 struct lock_owner *lock_owner_of_handle(const struct handle *h)
 {
     struct lock_owner *l;
-    LIST_FOREACH(l, &h->lock_owners, in_handle) {
+    FOREACH_LINKED_OWNER(l, h) {
         if (lock_owner_holds(l))
             return l;
     }
-    /* A descriptor of a lease refers to the name once it has locked it, also if its fcntl owner is
-     * attached to another descriptor. */
-    return inode_is_lease(h->inode) ? holder_that_used(h) : NULL;
+    return NULL;
 }
 
 struct lock_owner *lock_owner_of_change(const struct fuse_request *r,
                                         const struct inode *inode,
                                         const struct handle *h)
 {
-    struct lock_file *f = lock_file_of(r->fs, inode);
-    struct lock_owner *l = h != NULL ? lock_owner_of_handle(h) : NULL;
-    struct lineage caller;
-    if (l != NULL || f == NULL)
-        return l;
     if (h != NULL)
-        return holder_that_used(h);
+        return lock_owner_of_handle(h);
+    struct lock_file *f = lock_file_of(r->fs, inode);
+    struct lock_owner *l;
+    struct lineage caller;
+    if (f == NULL)
+        return NULL;
     fuse_request_lineage(r, &caller);
     if ((l = lock_owner_of_lease_inode(r->fs, inode, r->caller.uid, &caller)) != NULL)
         return l;
@@ -582,16 +629,6 @@ struct lock_owner *lock_owner_of_change(const struct fuse_request *r,
             return l;
     }
     return NULL;
-}
-
-bool lock_owner_uses_inode(const struct lock_owner *l, const struct inode *inode)
-{
-    for (size_t i = 0; i < l->n_used; i++) {
-        const struct handle *h = handle_find(l->file->fs, l->used[i]);
-        if (h != NULL && h->inode == inode)
-            return true;
-    }
-    return l->handle->inode == inode;
 }
 
 struct lock_owner *lock_owner_of_lease_inode(struct fs *fs,
@@ -638,6 +675,19 @@ void lock_owners_leave_name(struct lock_file *name)
     }
 }
 
+/* Every descriptor that carries a lock must reach the locked file after a rename. */
+static void bind_links(const struct lock_owner *l, uint64_t file_id)
+{
+    const struct lock_link *link;
+    TAILQ_FOREACH(link, &l->links, in_owner) {
+        struct inode *inode = link->handle->inode;
+        if (inode->file_id != 0)
+            continue;
+        referent_bind(inode, file_id);
+        fs_notify_attr_changed(l->file->fs, inode->number);
+    }
+}
+
 void lock_owners_bind(struct fs *fs, const struct target *name, const struct target *file)
 {
     struct lock_file *f = lock_file_find(fs, name);
@@ -646,10 +696,8 @@ void lock_owners_bind(struct fs *fs, const struct target *name, const struct tar
         return;
     lock_file_ref(f);
     LIST_FOREACH(l, &f->lock_owners, in_file) {
-        if (moves_with_rename(l) && l->handle->inode->file_id == 0) {
-            referent_bind(l->handle->inode, file->file_id);
-            fs_notify_attr_changed(fs, l->handle->inode->number);
-        }
+        if (moves_with_rename(l) || l->handle->inode->file_id == file->file_id)
+            bind_links(l, file->file_id);
     }
     /* All owners on a bound inode follow, so that a process keeps one fcntl owner per file. */
     LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next) {
@@ -665,7 +713,7 @@ void lock_owners_bind(struct fs *fs, const struct target *name, const struct tar
 bool lock_owners_on_inode(const struct fs *fs, const struct inode *inode)
 {
     FOREACH_OWNER(l, lock_file_of(fs, inode)) {
-        if (lock_owner_holds(l) && (l->handle->inode == inode || inode->file_id != 0))
+        if (lock_owner_holds(l) && (inode->file_id != 0 || lock_owner_uses_inode(l, inode)))
             return true;
     }
     return false;

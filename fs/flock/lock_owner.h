@@ -5,6 +5,10 @@
  * for F_OFD_*). Its holds are bound to the mount's session. Each lock owner has an owner text that
  * is never reused, so a release in flight cannot hit a later lock of the same open file or process.
  *
+ * Links: an open file carries an owner's locks from a grant through that file until the owner's last
+ * range ends, or until the close if the locks are lost.  Only an fcntl owner can have several links.
+ * An owner without ranges keeps one, to the file through which it requests or has held its locks.
+ *
  * Adoption: a lock owner can adopt its caller's lease (lease_lock.h, and below feature level 2
  * fs/compat/flock/lease_adoption.h).  It then needs no hold of its own in any mode.
  *
@@ -35,6 +39,18 @@ enum lock_place { PLACE_SAME, PLACE_UNKNOWN, PLACE_MOVED };
  * a command that turns the lock into a lease again is in flight. */
 enum replacement { REPLACEMENT_NONE, REPLACEMENT_DONE, REPLACEMENT_UNDOING };
 
+struct lock_link {
+    struct lock_owner *owner;
+    struct handle *handle;
+    TAILQ_ENTRY(lock_link) in_owner;
+    LIST_ENTRY(lock_link) in_handle;
+};
+
+/* Assign each lock owner of the open file `h` to `l`.  The loop must not remove a link. */
+#define FOREACH_LINKED_OWNER(l, h)                                                                 \
+    for (const struct lock_link *link_ = LIST_FIRST(&(h)->links);                                  \
+         link_ != NULL && ((l) = link_->owner) != NULL; link_ = LIST_NEXT(link_, in_handle))
+
 struct lock_owner {
     struct saved saved; /* State saved for a daemon restart. Must be the first member. */
     uint64_t number;    /* Unique within the mount; never reused. */
@@ -44,14 +60,9 @@ struct lock_owner {
     enum lock_owner_kind kind;
     struct lock_file *file;
     uint64_t kernel_owner; /* The kernel's ID of the owner (fuse_file_info.lock_owner). */
-    /* The open file through which the owner first locked; NULL once the owner is detached. */
-    struct handle *handle;
-    /* The open file that the owner used most recently, if it is not `handle` (holds a reference);
-     * otherwise NULL. */
-    struct handle *latest;
-    uint64_t *used; /* The numbers of all open files that have been `latest`. Owned. */
-    size_t n_used, n_used_alloc;
-    char *text;                /* The string that identifies this owner in the cluster. Owned. */
+    TAILQ_HEAD(lock_link_list, lock_link) links; /* Oldest first.  Owned. */
+    struct handle *handle; /* The open file of the first link; NULL once the owner is detached. */
+    char *text;            /* The string that identifies this owner in the cluster. Owned. */
     struct byte_ranges ranges; /* The ranges that were granted to the program. */
     uint64_t token;            /* Fencing token of the latest grant. */
     /* The O_EXCL lease that backs this owner's locks (holds a reference), or NULL. */
@@ -108,7 +119,6 @@ struct lock_owner {
     LIST_ENTRY(lock_owner) in_lost; /* In fs.lost_owners; see lock_owner_set_lost(). */
     LIST_ENTRY(lock_owner) in_file;
     LIST_ENTRY(lock_owner) in_fcntl; /* In lock_file.fcntl. */
-    LIST_ENTRY(lock_owner) in_handle;
     LIST_ENTRY(lock_owner) in_lease; /* In lease.lockers. */
 };
 
@@ -152,10 +162,16 @@ void lock_owner_set_text(struct lock_owner *l, char *text);
 /* Return the lock owner for a request on handle `h`, or NULL if none exists yet.
  *
  * The kernel identifies an open file by its address, and sends RELEASE late, so a closed file may
- * have had the same ID. flock owners are therefore looked up by handle; fcntl owners also by file.
+ * have had the same ID. flock owners are therefore looked up by link; fcntl owners also by file.
  */
 struct lock_owner *
 lock_owner_find(const struct handle *h, enum lock_owner_kind kind, uint64_t kernel_owner);
+
+/* The same for an unlock or a close.  A descriptor of an ended lease or a removed name reaches only
+ * the owners that it is linked to, because a later lock of its name is a lock on another file. */
+struct lock_owner *lock_owner_find_to_release(const struct handle *h,
+                                              enum lock_owner_kind kind,
+                                              uint64_t kernel_owner);
 
 /* Create and attach a lock owner. Its one reference is dropped by lock_owner_detach(). */
 struct lock_owner *lock_owner_new(struct handle *h,
@@ -176,7 +192,8 @@ void lock_owner_attach(struct lock_owner *l);
  * (fs/saved/saved.h). */
 void lock_owner_changed(struct lock_owner *l);
 
-/* Record that the program holds the bytes start..end in `mode` (RANGE_NONE: not at all). */
+/* Record that the program holds the bytes start..end in `mode` (RANGE_NONE: not at all).  The end
+ * of the last range removes the additional links of an owner that is not lost. */
 void lock_owner_set(struct lock_owner *l, uint64_t start, uint64_t end, enum range_mode mode);
 
 void lock_owner_set_lost(struct lock_owner *l, bool is_lost);
@@ -187,21 +204,24 @@ void lock_owner_notify(struct lock_owner *l, enum loss_notice notice);
 /* Detach all lock owners of a handle after unmount, without releasing their locks. */
 void lock_owners_forget(struct handle *h);
 
-/* Record that a lock owner uses handle `h`, which may differ from its first handle. */
-void lock_owner_use_handle(struct lock_owner *l, struct handle *h);
+/* Link an attached owner to `h`.  Call before recording a range that is granted through `h`.  An
+ * owner without ranges gives up its previous link. */
+void lock_owner_link(struct lock_owner *l, struct handle *h);
 
-/* Return true if the owner has locked through `h`, other than as its first handle. */
-bool lock_owner_has_used(const struct lock_owner *l, const struct handle *h);
-
-/* Call `visit` for each open file through which the owner has locked. */
-void lock_owner_each_handle(const struct lock_owner *l, void (*visit)(struct handle *h));
-
-/* Move a lock owner whose handle is being closed to the handle that it used most recently. This
- * happens when the kernel reuses the ID of an open file; the old file's remaining ranges are then
- * released with the new file. (FLUSH has already released a process's fcntl locks.)
+/* Remove the link of an open file after its last close.  The owner's ranges stay with its other
+ * files, which exist if the kernel has reused the ID of an open file.  (FLUSH has already released a
+ * process's fcntl locks.)
  *
- * Return: false if the owner has no other open handle. */
-bool lock_owner_move(struct lock_owner *l);
+ * Return: false if this is the owner's only link, which stays until lock_owner_detach(). */
+bool lock_owner_unlink(struct lock_link *link);
+
+static inline bool lock_owner_has_several_links(const struct lock_owner *l)
+{
+    return TAILQ_FIRST(&l->links) != TAILQ_LAST(&l->links, lock_link_list);
+}
+
+/* Call `visit` for each open file that is linked to the owner. */
+void lock_owner_each_handle(const struct lock_owner *l, void (*visit)(struct handle *h));
 
 /* Return the lock owner of `h` whose lock a new lock of this kind can share, or NULL. That owner
  * must be of the other kind (flock or fcntl), belong to the same process, and hold the whole file
@@ -215,6 +235,12 @@ void lock_owner_cover(struct lock_owner *l, struct lock_owner *on);
 /* Stop `l` from sharing another owner's hold, and give it a new owner string. Does nothing if `l`
  * shares none. */
 void lock_owner_uncover(struct lock_owner *l);
+
+/* Return true if the owner has, has lost or is requesting a lock, or if another shares its hold. */
+static inline bool lock_owner_is_in_use(const struct lock_owner *l)
+{
+    return l->ranges.n > 0 || l->lost || l->covers != NULL || !TAILQ_EMPTY(&l->requests);
+}
 
 /* Return true if a pinned lease backs the owner's locks (lease_lock.h). */
 static inline bool lock_owner_locks_lease(const struct lock_owner *l)
@@ -276,7 +302,7 @@ struct lock_owner *lock_owner_of_change(const struct fuse_request *r,
                                         const struct inode *inode,
                                         const struct handle *h);
 
-/* Return true if the owner has locked through a descriptor of the inode. */
+/* Return true if the owner is linked to a descriptor of the inode. */
 bool lock_owner_uses_inode(const struct lock_owner *l, const struct inode *inode);
 
 /* Return a lock that the caller or an ancestor holds through any descriptor of a lease, or NULL. */

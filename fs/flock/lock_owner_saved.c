@@ -79,6 +79,19 @@ static void free_orphans(struct saved_orphans *o)
     free(o);
 }
 
+/* The caller frees `m->used`. */
+static void fill_additional_links(const struct lock_owner *l, Saved__LockOwner *m)
+{
+    const struct lock_link *link;
+    size_t n_alloc = 0;
+    TAILQ_FOREACH(link, &l->links, in_owner) {
+        if (link->handle == l->handle)
+            continue;
+        ARRAY_RESERVE(m->used, m->n_used, n_alloc);
+        m->used[m->n_used++] = m->latest = link->handle->number;
+    }
+}
+
 static void pack(const struct saved *s, struct buf *out)
 {
     const struct lock_owner *l = (const struct lock_owner *)s;
@@ -96,7 +109,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.granted_file_id = l->granted_file_id;
     m.kernel_owner = l->kernel_owner;
     m.handle = l->handle != NULL ? l->handle->number : 0;
-    m.latest = l->latest != NULL ? l->latest->number : 0;
+    fill_additional_links(l, &m);
     m.text = pack_binary(bytes_str(l->text));
     lock_owner_ranges_fill(l, &ranges, &m);
     m.token = l->token;
@@ -107,8 +120,6 @@ static void pack(const struct saved *s, struct buf *out)
     m.of_file = l->scope != SCOPE_FILE_OR_NAME;
     m.by_path = l->by_path;
     m.by_name = l->scope == SCOPE_FILE_BY_NAME;
-    m.used = l->used;
-    m.n_used = l->n_used;
     m.lost = l->lost;
     m.notice_dismissed = l->notice == NOTICE_DISMISSED;
     m.notice_reported = l->notice != NOTICE_NONE;
@@ -128,6 +139,7 @@ static void pack(const struct saved *s, struct buf *out)
         m.n_orphans = orphans->n;
     }
     pack_add(out, &m.base);
+    free(m.used);
     free_orphans(orphans);
 }
 

@@ -55,22 +55,20 @@ static bool waits_by_former_name(const struct lock_owner *l)
     return false;
 }
 
-static bool is_unused(const struct lock_owner *l)
-{
-    return l->ranges.n == 0 && !l->lost && l->covers == NULL && TAILQ_EMPTY(&l->requests);
-}
-
 /* Return the owner for a new request, or NULL if there is none yet. */
 static struct lock_owner *owner_for(struct handle *h, const struct lock_want *want, uint64_t owner)
 {
+    if (want->mode == RANGE_NONE)
+        return lock_owner_find_to_release(h, want->kind, owner);
     struct lock_owner *l = lock_owner_find(h, want->kind, owner);
-    /* An owner is bound to a file together with its first descriptor, which may have left the name. */
-    bool may_bind_elsewhere = l != NULL && l->handle->inode != h->inode && l->file->file_id == 0;
-    if (may_bind_elsewhere && is_unused(l) && h->fs->pending_commands == NULL) {
-        flock_flush(h, owner, 0);
-        return NULL;
+    if (l != NULL && !lock_owner_is_in_use(l)) {
+        /* The descriptor of an earlier lock has no part in this one. */
+        if (l->handle->inode != h->inode)
+            l->token = 0; /* See lock_owners_keep_inode(). */
+        lock_owner_link(l, h);
+        return l;
     }
-    if (l == NULL || want->mode == RANGE_NONE || !waits_by_former_name(l))
+    if (l == NULL || !waits_by_former_name(l))
         return l;
     flock_release_owner(l); /* Restarts the waiter. */
     return lock_owner_find(h, want->kind, owner);
@@ -115,7 +113,8 @@ static void cancel_interrupted_waits(struct lock_owner *l)
 static bool
 unlocks_released_lease(const struct handle *h, uint64_t owner, const struct lock_want *w)
 {
-    const struct lock_owner *l = w->mode == RANGE_NONE ? lock_owner_find(h, w->kind, owner) : NULL;
+    const struct lock_owner *l =
+        w->mode == RANGE_NONE ? lock_owner_find_to_release(h, w->kind, owner) : NULL;
     return l != NULL && lock_owner_locks_lease(l) && !l->adopted->lost;
 }
 
@@ -149,8 +148,6 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
         (void)fs_reply_err(req, 0); /* Nothing is locked. */
         return;
     }
-    if (l != NULL)
-        lock_owner_use_handle(l, h);
     /* An interrupted fcntl(2) can resume through another descriptor, which needs these changes too. */
     mark_locked(h);
     if (want->mode != RANGE_NONE)

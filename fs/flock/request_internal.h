@@ -123,6 +123,9 @@ void lock_request_set_orphan(struct lock_request *r, enum orphan_state state);
 /* Enter state `step`. Aborts if the transition is illegal. */
 void lock_request_set_step(struct lock_request *r, enum step step);
 
+/* Record the result of a successful request in its owner.  A grant links the request's descriptor. */
+void lock_request_apply(const struct lock_request *r);
+
 /* ---- request.c ---- */
 
 /* Restart a request on a new lock owner after a close (for fcntl, by another thread) dropped its

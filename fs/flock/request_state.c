@@ -40,6 +40,13 @@ void lock_request_set_orphan(struct lock_request *r, enum orphan_state state)
     lock_owner_changed(r->lock_owner);
 }
 
+void lock_request_apply(const struct lock_request *r)
+{
+    if (r->want.mode != RANGE_NONE)
+        lock_owner_link(r->lock_owner, r->handle);
+    lock_owner_set(r->lock_owner, r->want.start, r->want.end, r->want.mode);
+}
+
 static bool is_in(const struct lock_request *r, unsigned steps)
 {
     return (steps & 1u << r->step) != 0;

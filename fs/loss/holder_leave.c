@@ -31,7 +31,7 @@ static bool has_lost_lock(const struct handle *h, uint32_t pid)
     bool has_lost_owner = false;
     if (h->closed || h->awaits_job)
         return false;
-    LIST_FOREACH(l, &h->lock_owners, in_handle) {
+    FOREACH_LINKED_OWNER(l, h) {
         if (is_stopped(l) && !l->is_unlocked && successor_index(l, pid) < l->n_successors)
             return true;
         has_lost_owner |= l->lost || l->is_unlocked;

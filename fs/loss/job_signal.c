@@ -74,7 +74,7 @@ static struct lock_job job_of_lock(const struct lock_owner *l)
                                                             .n_successors = l->n_successors},
                                           l->is_closed ? NULL : l->handle);
     job.has_acquirer_closed =
-        l->latest == NULL &&
+        !lock_owner_has_several_links(l) &&
         open_trace_has_closer(open_trace_find(&l->file->fs->traces, job.handle), l->process.pid);
     return job;
 }
@@ -216,8 +216,10 @@ static void on_searched(void *arg, const struct lock_job *job, bool is_reached)
 {
     struct fs *fs = arg;
     const struct handle *h = fs->options->lost_freeze ? NULL : handle_find(fs, job->handle);
-    for (struct lock_owner *l = h != NULL ? LIST_FIRST(&h->lock_owners) : NULL; l != NULL;
-         l = LIST_NEXT(l, in_handle)) {
+    struct lock_owner *l;
+    if (h == NULL)
+        return;
+    FOREACH_LINKED_OWNER(l, h) {
         if (l->token != job->token || !lock_owner_holds(l) ||
             (!l->lost && client_session_live(fs->client)))
             continue;
@@ -308,7 +310,7 @@ uint32_t job_signal_on_flush(struct handle *h, uint32_t tid)
         stopping_mark(s, &h->lease->job.mark, job);
         lease_changed(h->lease);
     }
-    LIST_FOREACH(l, &h->lock_owners, in_handle) {
+    FOREACH_LINKED_OWNER(l, h) {
         is_needed |= l->ranges.n > 0;
         if (l->ranges.n > 0 && job != 0) {
             stopping_mark(s, &l->mark, job);

@@ -48,14 +48,11 @@ static bool is_valid(const Saved__LockOwner *m)
            m->n_successor_pids == m->n_successor_starts;
 }
 
-/* Resolve a lock owner's references to its handles and to the O_EXCL lease that backs its locks. */
+/* Resolve a lock owner's references to its first handle and to the O_EXCL lease that backs its locks. */
 static void refer(struct fs *fs, struct found_owner *f, const Saved__LockOwner *m)
 {
     struct lock_owner *l = f->lock_owner;
-    struct handle *latest = m->latest != 0 ? handle_find(fs, m->latest) : NULL;
     l->handle = m->handle != 0 ? handle_find(fs, m->handle) : NULL;
-    if (latest != NULL) /* The most recently used handle is NULL if its file has been closed. */
-        lock_owner_use_handle(l, latest);
     struct lease *adopted = m->adopted != 0 ? leases_find(&fs->leases, m->adopted) : NULL;
     if (adopted != NULL && adopted->use == LEASE_PINNED)
         lease_lock_adopt(l, adopted);
@@ -63,6 +60,21 @@ static void refer(struct fs *fs, struct found_owner *f, const Saved__LockOwner *
         lock_owner_adopt(l, adopted);
     f->is_unclear =
         (m->handle != 0 && l->handle == NULL) || (m->adopted != 0 && l->adopted == NULL);
+}
+
+static void restore_link(struct fs *fs, struct lock_owner *l, uint64_t number)
+{
+    struct handle *h = handle_find(fs, number);
+    if (h != NULL && (l->ranges.n > 0 || l->lost))
+        lock_owner_link(l, h);
+}
+
+/* Versions before 0.5.0 save only `latest`. */
+static void restore_links(struct fs *fs, struct lock_owner *l, const Saved__LockOwner *m)
+{
+    for (size_t i = 0; i < m->n_used; i++)
+        restore_link(fs, l, m->used[i]);
+    restore_link(fs, l, m->latest);
 }
 
 /* Recreate a lock owner from its record.  Return: false if the saved ranges are corrupt. */
@@ -87,8 +99,6 @@ restore_one(struct fs *fs, const Saved__LockOwner *m, uint64_t place, struct fou
     l->replacement = m->replaces_lease ? REPLACEMENT_DONE : REPLACEMENT_NONE;
     l->reinstate_by_boot_ns = m->reinstate_by_boot_ns;
     l->by_path = m->by_path;
-    l->n_used = m->n_used;
-    l->used = m->n_used > 0 ? xmemdup(m->used, m->n_used * sizeof m->used[0]) : NULL;
     l->lost = m->lost;
     l->notice = m->notice_dismissed  ? NOTICE_DISMISSED
                 : m->notice_reported ? NOTICE_REPORTED
@@ -114,6 +124,7 @@ restore_one(struct fs *fs, const Saved__LockOwner *m, uint64_t place, struct fou
     l->place = lock_owner_holds(l) ? PLACE_UNKNOWN : PLACE_SAME;
     if (l->handle != NULL) {
         lock_owner_attach(l);
+        restore_links(fs, l, m);
         lock_owner_ref(l); /* finish() drops this reference. */
     }
     for (size_t i = 0; l->handle != NULL && i < m->n_orphans; i++)

@@ -57,11 +57,13 @@ static void check_handle(struct mount *m, const struct handle *h)
 
 static void check_owner(struct mount *m, const struct handle *h, const struct lock_owner *l)
 {
-    CHECK(l->handle == h && h->was_locked);
+    CHECK(h->was_locked && !h->closed && l->handle == TAILQ_FIRST(&l->links)->handle);
+    CHECK(l->handle == h || l->ranges.n > 0 || l->lost || l->adopted != NULL);
     CHECK(l->replacement != REPLACEMENT_DONE || l->ranges.n > 0);
     CHECK(l->covered_by == NULL || strcmp(l->text, l->covered_by->text) == 0);
     if (l->kind != LOCK_OWNER_FLOCK) /* An fcntl owner can follow any of its descriptors. */
         return;
+    CHECK(l->handle == h);
     CHECK(l->scope == SCOPE_FILE_OR_NAME || h->referent.scope == SCOPE_FILE ||
           l->covered_by != NULL);
     CHECK(!lock_owner_holds(l) || l->file->file_id == h->inode->file_id);
@@ -88,7 +90,7 @@ void mount_check_descriptors(struct mount *m)
     LIST_FOREACH(h, &fs->handles, link) {
         if (!h->closed)
             check_handle(m, h);
-        LIST_FOREACH(l, &h->lock_owners, in_handle)
+        FOREACH_LINKED_OWNER(l, h)
             check_owner(m, h, l);
     }
     LIST_FOREACH(r, &fs->lock_requests, in_fs)

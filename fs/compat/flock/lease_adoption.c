@@ -12,7 +12,7 @@ bool lock_owner_may_adopt(const struct handle *h, enum lock_owner_kind kind)
     bool needs_adoption = cluster_lacks_files(h->fs) || h->lease->n_adopters != 0;
     if (!needs_adoption || !lease_check(h->lease))
         return false;
-    LIST_FOREACH(l, &h->lock_owners, in_handle) {
+    FOREACH_LINKED_OWNER(l, h) {
         if (l->adopted != NULL && l->kind == kind)
             return false;
     }
