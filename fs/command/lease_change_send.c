@@ -3,6 +3,7 @@
 #include "fs/cluster/pending_commands.h"
 #include "fs/command/lease_change_internal.h"
 #include "fs/compat/core/features.h"
+#include "fs/flock/lease_rename.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/client/resume.h"
 #include "raftstore/wire/pack.h"
@@ -93,6 +94,12 @@ void lease_change_send(struct lease_change *a)
         command.mtime_ns = clock_wall_ns(clock_system());
     command.note = pack_binary(buf_bytes(&a->note));
     struct lease *h = lease_change_hold(a);
+    /* A replayed rename may already have run. */
+    if (a->command.verb == COMMAND_RENAME && h != NULL && fs->pending_commands == NULL &&
+        !lease_may_move(h)) {
+        lease_change_done(a, EBUSY);
+        return;
+    }
     if (a->command.verb == COMMAND_RELEASE && fs->options->release_async && h != NULL &&
         !a->others) {
         cluster_release(fs, a->path, a->token);

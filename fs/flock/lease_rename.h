@@ -1,8 +1,12 @@
-/* Updates the daemon's state after a lease has been renamed. */
+/* Decides whether a lease may be renamed, and updates the daemon's state afterwards. */
 #ifndef HOLDFAST_FS_FLOCK_LEASE_RENAME_H
 #define HOLDFAST_FS_FLOCK_LEASE_RENAME_H
 
 #include "fs/core/fs.h"
+
+/* Return false if the lease has a lock through a descriptor that would stay with its present name,
+ * such as one that was opened before the lease. */
+bool lease_may_move(const struct lease *lease);
 
 /* Move the lease with this token, and its inode, to `path`. An unknown token is ignored.
  *
