@@ -1,7 +1,7 @@
 #include "fs/flock/lock_owner_saved.h"
 
 #include "fs/flock/lock_owner_ranges.h"
-#include "fs/flock/request_internal.h"
+#include "fs/flock/request_state.h"
 #include "fs/saved/saved_fields.h"
 #include "raftstore/wire/pack.h"
 

@@ -2,6 +2,7 @@
 
 #include "fs/compat/core/features.h"
 #include "fs/flock/handle_locks.h"
+#include "fs/flock/lock_move.h"
 #include "fs/fuse/reply.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"

@@ -31,11 +31,6 @@
 #include <errno.h>
 #include <stdlib.h>
 
-struct fs *lock_request_fs(const struct lock_request *r)
-{
-    return r->lock_owner->file->fs;
-}
-
 /* ---- Start ---- */
 
 static bool is_waiting_for_grant(const struct lock_request *r)

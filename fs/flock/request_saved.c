@@ -9,29 +9,6 @@
 #include "fs/cluster/pending_commands.h"
 #include "raftstore/base/protocol.h"
 
-bool lock_request_was_sent(const struct lock_request *r, bool waits)
-{
-    struct fs *fs = lock_request_fs(r);
-    bool unlocks = r->want.mode == RANGE_NONE;
-    Hf__Command command;
-    ProtobufCBinaryData path;
-    if (fs->pending_commands == NULL)
-        return false;
-    lock_command_fill(&command, &path, r->lock_owner, unlocks ? LOCK_OP_RELEASE : LOCK_OP_ACQUIRE,
-                      r->want.start, r->want.end);
-    if (!unlocks) {
-        command.mode = (uint32_t)r->want.mode;
-        command.agent = lock_request_agent(r);
-    }
-    command.wait_ms = waits ? UINT64_MAX : 0;
-    return pending_commands_find_lock(fs, &command) != NULL;
-}
-
-bool lock_request_was_begun(const struct lock_request *r)
-{
-    return lock_request_was_sent(r, false) || lock_request_was_sent(r, r->want.sleep);
-}
-
 /* Reattach a restored request, which the kernel no longer waits for, to its pending command. If the
  * client has no such command, undo the request. */
 static void reattach_command(struct lock_request *r)

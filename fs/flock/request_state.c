@@ -1,5 +1,4 @@
-/* The legal states and transitions of a flock or fcntl request.  request.h has the diagram. */
-#include "fs/flock/request_internal.h"
+#include "fs/flock/request_state.h"
 
 #include <assert.h>
 

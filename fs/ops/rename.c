@@ -15,6 +15,7 @@
 #include "fs/file/user_access.h"
 #include "fs/flock/handle_locks.h"
 #include "fs/flock/lease_rename.h"
+#include "fs/flock/lock_move.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"

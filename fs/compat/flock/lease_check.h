@@ -7,7 +7,8 @@
 #ifndef HOLDFAST_FS_COMPAT_FLOCK_LEASE_CHECK_H
 #define HOLDFAST_FS_COMPAT_FLOCK_LEASE_CHECK_H
 
-#include "fs/flock/request_internal.h"
+#include "fs/flock/request_state.h"
+#include "holdfast.pb-c.h"
 
 /* Adapt the creator's command to a cluster without preconditions. */
 void lease_check_prepare(struct lock_request *r, Hf__Command *command);
