@@ -57,6 +57,14 @@ SHORT = {
         "nodes": "fs_wait_names cli history http_count name_descriptors",
         "clients": "cli history http_count name_descriptors",
     },
+    "0.9.0": {
+        None: "fs_acquire fs_authority fs_commands fs_error_causes fs_files fs_idioms fs_keep fs_lines fs_loss_log "
+              "fs_lost_jobs fs_pinned_leases fs_refused fs_run_late_loss fs_succession fs_try_flock fs_wait_access "
+              "fs_wait_descriptor fs_wait_mounts fs_wait_names fs_wait_queue fs_wait_release fs_wait_token by_token "
+              "cli cli_wait_dirs history http http_count http_wait mount_deadly name_descriptors policy run_at_least",
+        "nodes": "fs_wait_names cli history http_count name_descriptors",
+        "clients": "cli history http_count name_descriptors",
+    },
 }
 
 # Tests in those modules that --short leaves out, because they race with a TTL or a sleep of less than a second.
@@ -72,13 +80,13 @@ MIXED = "flock run"
 # Tests that run only when they are named.  The current version of each runs in its own tier.
 EXCLUDED = {
     "they test the manual or the SQL files of the release's checkout":
-        "advised_options balancers compromised_node examples fencing installed_manual manual_cluster pages postgresql "
-        "restore_lost_hosts s3 scheduled_cron snippets works_with_jobs works_with_libraries works_with_limits "
-        "works_with_services",
+        "advised_options balancers compromised_node examples fencing installed_manual manual_cluster "
+        "packaged_commands pages postgresql restore_lost_hosts run_recipes s3 scheduled_cron snippets testing_guide "
+        "works_with_jobs works_with_libraries works_with_limits works_with_services",
     "they install the release's own build with meson":
         "advice ca_expired cert_origin cert_recovery cert_renewal cert_revoke cert_serials client_packages create "
-        "fleet_reboots gateway_join join join_identities mount_restart mount_unit power_cut region region_back "
-        "region_lost scheduled_timer services setup",
+        "fleet_reboots gateway_join join join_identities join_protect mount_restart mount_unit power_cut region "
+        "region_back region_lost scheduled_timer services setup",
     "they test the dependency installer or a release script of the release's checkout":
         "deps go_module",
     "they are the release's own compatibility tests":

@@ -57,6 +57,8 @@ ARCHIVES = {
                          {"file": b"text\n"}, ["dir"], "lease"),
     "b46eff4a": Contents("jobs/renamed/job1", "api/semaphore", 1798981677952536, [f"local {i}" for i in range(1, 4)],
                          {"file": b"text\n"}, ["dir"], "lease"),
+    "d20b1ae9": Contents("jobs/renamed/job1", "api/semaphore", 1799068258743084, [f"local {i}" for i in range(1, 4)],
+                         {"file": b"text\n"}, ["dir"], "lease"),
 }
 
 

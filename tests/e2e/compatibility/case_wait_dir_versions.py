@@ -49,7 +49,7 @@ def upgrade_adds_wait_directories_to_existing_queues(a, b, switch):
 
 
 def switch_keeps_holders_and_waiters(a, b, switch):
-    for version in "current", "0.8.0", "current":
+    for version in "current", "0.8.0", "current", "0.9.0", "current":
         b.write("stored", b"text")
         locks = Contended("job", a, a, b, a), Contended("stored", b, a, b)
         switch(version)
@@ -90,7 +90,7 @@ def main(t):
     open_fails_until_the_cluster_has_level_8(t)
     c = start_release(t, "0.7.0")
     versions = {"current": t.program("mount.holdfast")}
-    for version in "0.7.0", "0.8.0":
+    for version in "0.7.0", "0.8.0", "0.9.0":
         versions[version] = os.path.join(released.programs(released.RELEASES[version]), "mount.holdfast")
     program = shutil.copy(versions["0.7.0"], t.directory)
     m = Mount(released.with_programs(c, t.directory), "installed", c.addresses(), LIMITS)
