@@ -128,6 +128,7 @@ struct control {
     struct control_view *views;        /* The inodes below `locks`: hash table by number. */
     struct control_view *views_by_key; /* The inodes below `locks`: hash table by `key`. */
     uint64_t n_views_made;
+    unsigned n_views_lowest; /* See fs/watch/unused_names.h. */
     struct control_text texts[CONTROL_FILES];
     struct control_events events;
     uint64_t session_id; /* The mount's most recent session; 0 if none. */

@@ -6,6 +6,7 @@
 #include "fs/control/control_internal.h"
 
 #include "fs/fuse/reply.h"
+#include "fs/watch/unused_names.h"
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"
@@ -174,4 +175,5 @@ void control_restored(struct fs *fs)
     const struct control_handle *h;
     for (h = fs->control->handles; h != NULL; h = h->hh.next)
         fs_notify_poll(fs, h->poll_number);
+    unused_names_limit(fs, HASH_COUNT(fs->control->views), &fs->control->n_views_lowest);
 }

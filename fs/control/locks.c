@@ -15,6 +15,7 @@
 #include "fs/fuse/fuse_request.h"
 #include "fs/fuse/reply.h"
 #include "fs/inode/path.h"
+#include "fs/watch/unused_names.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
@@ -173,6 +174,7 @@ static void reply_entry(struct view_lookup *l, const struct stat *attr)
     fuse_req_t request = fuse_request_take(&l->request);
     if (request == NULL)
         return;
+    unused_names_limit(c->fs, HASH_COUNT(c->views), &c->n_views_lowest);
     struct control_view *v = view_need(c, l->path, S_ISDIR(attr->st_mode));
     struct fuse_entry_param e = {.ino = v->number, .attr = *attr};
     v->attr = *attr;

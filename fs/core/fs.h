@@ -132,6 +132,7 @@ struct fs {
      */
     bool had_session;
     struct inode_table inodes;
+    unsigned n_inodes_lowest; /* See fs/watch/unused_names.h. */
     struct lease_table leases;
     struct process_table *processes;
     struct user_names *user_names;

@@ -16,6 +16,7 @@
 #include "fs/sys/kernel_lookup.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/inotify_replies.h"
+#include "fs/watch/unused_names.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/wire/pack.h"
 
@@ -169,6 +170,7 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct fs *fs = fuse_request_fs(req);
     char *path = NULL;
     struct inode *directory;
+    unused_names_limit_inodes(fs); /* The kernel also looks up a name before it creates one. */
     if (inotify_is_replay_request(req)) {
         inotify_reply_lookup(req, parent, name);
         return;

@@ -4,6 +4,7 @@
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/lock_owner.h"
+#include "fs/watch/unused_names.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
@@ -404,6 +405,7 @@ void inotify_restored(struct fs *fs)
         if (i->n_lookups > 0)
             inotify_add_candidate(fs, i);
     }
+    unused_names_limit_inodes(fs); /* Versions up to 0.9.0 save any number of unused names. */
 }
 
 void inotify_on_done(void *fs, const struct notice *n)

@@ -32,15 +32,17 @@ struct inotify_thread {
     void *arg;
     bool started; /* The thread exists, and `wake` must be closed. */
     bool closed;
-    bool warned;    /* The warning about undeliverable events has been logged. */
-    int wake_fd;    /* An eventfd, or -1. */
-    uv_poll_t wake; /* Fires when `finished` has entries or the thread has exited. */
+    bool warned;            /* The warning about undeliverable events has been logged. */
+    bool warned_of_reclaim; /* The warning about a failed eviction has been logged. */
+    int wake_fd;            /* An eventfd, or -1. */
+    uv_poll_t wake;         /* Fires when `finished` has entries or the thread has exited. */
     pthread_t thread;
     _Atomic pid_t thread_id; /* 0 while the thread is not running. */
     pthread_mutex_t mutex;   /* Protects all following fields except `stats`. */
     pthread_cond_t more;     /* Signaled when work is queued or `stop` is set. */
     bool stop;
     bool ended;
+    struct notice *reclaim; /* Processed first; NULL if none is requested. */
     struct notice_list queue;
     unsigned n_queued;
     struct notice_list probes; /* Processed only when `queue` is empty. */
@@ -120,6 +122,19 @@ static void mount_root_close(struct mount_root *root)
     root->fd = -1;
 }
 
+/* Reconfigure the file system without changing an option.  As in every remount, the kernel then
+ * evicts its unused names.  Return: 0 or a positive errno. */
+static int reclaim(int root)
+{
+    int context = (int)syscall(SYS_fspick, root, "", FSPICK_EMPTY_PATH | FSPICK_CLOEXEC);
+    if (context < 0)
+        return errno;
+    long r = syscall(SYS_fsconfig, context, FSCONFIG_CMD_RECONFIGURE, NULL, NULL, 0);
+    int error = r < 0 ? errno : 0;
+    (void)close(context);
+    return error;
+}
+
 /* Replay one remote change as a system call on the mount, so that the kernel generates its inotify
  * event.
  * Return: 0 or a positive errno; ENOTCONN if the mount point no longer has this mount. */
@@ -129,8 +144,10 @@ static int replay(const struct inotify_thread *t, int root, const struct notice 
     int error = 0, directory = -1, to = -1;
     if (fstatat(root, t->secret, &st, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT) == 0 ||
         errno != INOTIFY_THREAD_SECRET_ERRNO)
-        error = ENOTCONN;
-    if (error == 0 && (directory = open_directory(root, n->path)) < 0)
+        return ENOTCONN;
+    if (n->type == NOTICE_RECLAIM)
+        return reclaim(root);
+    if ((directory = open_directory(root, n->path)) < 0)
         error = -directory;
     if (error == 0 && n->to != NULL && (to = open_directory(root, n->to)) < 0)
         error = -to;
@@ -151,15 +168,19 @@ static void forget_last(struct inotify_thread *t, struct notice *n)
         HASH_DEL(t->last_of_path, n);
 }
 
-/* Dequeue the next change or probe, blocking for one if `wait` is set.
+/* Dequeue the next notice, blocking for one if `wait` is set.
  * Return: NULL if the thread must stop, or if none is queued and `wait` is false. */
 static struct notice *take(struct inotify_thread *t, bool wait)
 {
     (void)pthread_mutex_lock(&t->mutex);
-    while (wait && !t->stop && TAILQ_EMPTY(&t->queue) && TAILQ_EMPTY(&t->probes))
+    while (wait && !t->stop && t->reclaim == NULL && TAILQ_EMPTY(&t->queue) &&
+           TAILQ_EMPTY(&t->probes))
         (void)pthread_cond_wait(&t->more, &t->mutex);
     struct notice *n = t->stop ? NULL : TAILQ_FIRST(&t->queue);
-    if (n != NULL) {
+    if (!t->stop && t->reclaim != NULL) {
+        n = t->reclaim;
+        t->reclaim = NULL;
+    } else if (n != NULL) {
         TAILQ_REMOVE(&t->queue, n, link);
         t->n_queued--;
         forget_last(t, n);
@@ -253,7 +274,7 @@ static void sleep_us(uint64_t us)
     (void)nanosleep(&pause, NULL);
 }
 
-/* Return the next change or probe, or NULL if the thread must stop. Closes `root` before blocking,
+/* Return the next notice, or NULL if the thread must stop. Closes `root` before blocking,
  * because an open bind mount keeps the file system, and so the daemon, alive after an unmount. */
 static struct notice *next_notice(struct inotify_thread *t, struct mount_root *root)
 {
@@ -309,6 +330,8 @@ void inotify_thread_free(struct inotify_thread *n)
     if (n == NULL)
         return;
     HASH_CLEAR(hh, n->last_of_path);
+    if (n->reclaim != NULL)
+        notice_free(n->reclaim);
     free_list(&n->queue);
     free_list(&n->probes);
     free_list(&n->finished);
@@ -326,6 +349,17 @@ static void warn_once(struct inotify_thread *t, int error)
     t->warned = true;
     LOG_WARN("cannot deliver inotify events for expired locks and remote changes; check the "
              "daemon's seccomp filter, permissions and resource limits",
+             "mount=%s error=%s", log_quote(bytes_str(t->dir)),
+             log_quote(bytes_str(strerror(error))));
+}
+
+static void warn_of_reclaim_once(struct inotify_thread *t, int error)
+{
+    if (t->warned_of_reclaim)
+        return;
+    t->warned_of_reclaim = true;
+    LOG_WARN("cannot evict unused names from the kernel's cache, so the daemon's memory can grow; "
+             "mount as root, and allow fspick(2) and fsconfig(2) in the daemon's seccomp filter",
              "mount=%s error=%s", log_quote(bytes_str(t->dir)),
              log_quote(bytes_str(strerror(error))));
 }
@@ -357,7 +391,9 @@ static void on_wake(uv_poll_t *poll, int status, int events)
         t->stats.done++;
         LOG_DEBUG("replayed a change for inotify", "path=%s type=%d error=%d",
                   log_quote(bytes_str(n->path)), (int)n->type, n->error);
-        if (is_restriction(n->error) && !t->closed)
+        if (is_restriction(n->error) && !t->closed && n->type == NOTICE_RECLAIM)
+            warn_of_reclaim_once(t, n->error);
+        else if (is_restriction(n->error) && !t->closed)
             warn_once(t, n->error);
         if (t->on_done != NULL && !t->closed)
             t->on_done(t->arg, n);
@@ -520,6 +556,17 @@ bool inotify_thread_probe(struct inotify_thread *n, const char *path, uint64_t n
     if (!room)
         notice_free(notice);
     return room;
+}
+
+void inotify_thread_reclaim(struct inotify_thread *n)
+{
+    if (n->closed || !start(n))
+        return;
+    (void)pthread_mutex_lock(&n->mutex);
+    if (n->reclaim == NULL)
+        n->reclaim = notice_new(NOTICE_RECLAIM, "", NULL, 0, 0);
+    (void)pthread_cond_signal(&n->more);
+    (void)pthread_mutex_unlock(&n->mutex);
 }
 
 bool inotify_thread_is_caller(const struct inotify_thread *n, pid_t thread_id)

@@ -6,7 +6,8 @@
  * Linux 6.18), and it never produces directory events. The thread therefore calls mknod, unlink,
  * rename and similar functions on the mount. The resulting FUSE requests are recognized by the
  * thread's ID, which cannot be forged, and are served from memory (inotify_replies.h) without
- * contacting the cluster.
+ * contacting the cluster.  As the only thread that may access the mount, it also evicts names from
+ * the kernel's cache.
  *
  * Why this cannot deadlock:
  * - The thread can block for a long time on a directory that another process has locked while its
@@ -49,7 +50,8 @@ enum notice_type {
     NOTICE_CREATED,
     NOTICE_DELETED,
     NOTICE_RENAMED,
-    NOTICE_PROBE, /* Reports no change; see inotify_thread_probe(). */
+    NOTICE_PROBE,   /* Reports no change; see inotify_thread_probe(). */
+    NOTICE_RECLAIM, /* Reports no change; see inotify_thread_reclaim(). */
 };
 
 struct notice {
@@ -97,6 +99,11 @@ bool inotify_thread_probe(struct inotify_thread *n, const char *path, uint64_t n
  * after which every kernel keeps the name.  The probe's result is still ENOENT. */
 #define INOTIFY_THREAD_KEEP_ERRNO ENOMEM
 
+/* Make the kernel evict every name of the mount that no process uses, as it does under memory
+ * pressure.  This precedes all queued changes and probes.  It requires CAP_SYS_ADMIN, and the first
+ * failure is logged. */
+void inotify_thread_reclaim(struct inotify_thread *n);
+
 /* Return true if `thread_id` is the inotify thread. */
 bool inotify_thread_is_caller(const struct inotify_thread *n, pid_t thread_id);
 
@@ -110,7 +117,7 @@ const char *inotify_thread_secret(const struct inotify_thread *n);
 #define INOTIFY_THREAD_SECRET_ERRNO EXFULL
 
 struct inotify_thread_stats {
-    uint64_t done;      /* Changes and probes processed. */
+    uint64_t done;      /* Notices processed. */
     uint64_t coalesced; /* Changes skipped because a create and a delete canceled out. */
     uint64_t dropped;   /* Changes dropped because the queue was full. */
 };

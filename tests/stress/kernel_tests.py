@@ -40,6 +40,9 @@ TOO_SLOW = {
     "fs_files.test_close_during_a_rename_releases_the_lock": "repeats 200 times a race that needs two processors",
     "fs_ranges.test_cost_is_independent_of_held_ranges": "locks 10,000 ranges to measure processor time",
     "fs_ranges.test_cost_of_conflicts_is_independent_of_held_ranges": "locks 20,000 ranges to measure processor time",
+    "fs_unused_names.test_directories_are_forgotten": "creates 10,000 directories",
+    "fs_unused_names.test_stored_files_and_their_reports_are_forgotten": "creates 10,000 files",
+    "fs_unused_names.test_unlocked_names_are_forgotten": "locks 10,000 names",
     "fs_wait_access.test_modes_allow_the_same_users_as_holdfast_run": "starts more than 100 processes",
 }
 
