@@ -219,6 +219,7 @@ foreach name : [
   'fs_dircache',
   'fs_events',
   'fs_fuse_stats',
+  'fs_helper_thread',
   'fs_lock_report',
   'fs_options',
   'fs_process',
