@@ -1,5 +1,6 @@
 #include "fs/job/descriptors.h"
 
+#include "fs/sys/locked_proc.h"
 #include "fs/sys/open_files.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/proc.h"
@@ -7,23 +8,17 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/kcmp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#define PAIRS_MAX 256u /* Descriptors that one call compares. */
-
-struct descriptor {
-    uint64_t ino;
-    uint32_t number;
-    uint32_t mount_id;
-    uint32_t access_mode;
-};
+#define PAIRS_MAX    256u /* Descriptors that one call compares. */
+#define BLOCKED_COST 256  /* A blocked read takes as long as this many others. */
 
 uint64_t descriptors_device_of(const char *dir)
 {
@@ -33,32 +28,9 @@ uint64_t descriptors_device_of(const char *dir)
     return makedev(st.stx_dev_major, st.stx_dev_minor);
 }
 
-/* Return: 0, or a negative errno. */
-static int read_descriptor(uint32_t pid, uint32_t number, struct descriptor *ret)
-{
-    char path[64], text[128];
-    struct statx st;
-    (void)snprintf(path, sizeof path, "fdinfo/%u", number);
-    ssize_t n = proc_read(pid, path, text, sizeof text);
-    if (n <= 0)
-        return n < 0 ? (int)n : -ENOENT;
-    const char *ino = proc_value(text, "ino");
-    *ret = (struct descriptor){strtoull(ino, NULL, 10), number,
-                               (uint32_t)strtoul(proc_value(text, "mnt_id"), NULL, 10),
-                               (uint32_t)strtoul(proc_value(text, "flags"), NULL, 8) & O_ACCMODE};
-    if (ino[0] != '\0')
-        return 0;
-    /* Linux before 5.14 lacks that line, and does not lock the link. */
-    (void)snprintf(path, sizeof path, "/proc/%u/fd/%u", pid, number);
-    if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, &st) < 0)
-        return -errno;
-    ret->ino = st.stx_ino;
-    return 0;
-}
-
 static int compare(const void *a, const void *b)
 {
-    const struct descriptor *x = a, *y = b;
+    const struct proc_descriptor *x = a, *y = b;
     return (x->ino > y->ino) - (x->ino < y->ino);
 }
 
@@ -73,6 +45,41 @@ static uint32_t living_thread(uint32_t pid)
     return thread;
 }
 
+/* Read the last `n` unread descriptors.  Return: false, without a change, if one of them is locked. */
+static bool read_batch(struct descriptors *d, size_t n, long *budget)
+{
+    struct proc_descriptor batch[LOCKED_PROC_BATCH];
+    for (size_t i = 0; i < n; i++)
+        batch[i] = (struct proc_descriptor){.number = d->unread.ids[d->unread.n - 1 - i]};
+    if (locked_proc_descriptors(d->thread, batch, n) < 0) {
+        *budget -= BLOCKED_COST;
+        return false;
+    }
+    for (size_t i = 0; i < n; i++) {
+        if (batch[i].error == 0)
+            d->list[d->n++] = batch[i];
+        d->is_hidden |= batch[i].error == -EACCES;
+    }
+    d->unread.n -= n;
+    *budget -= (long)n;
+    return true;
+}
+
+/* Read up to `n` descriptors, until the first locked one.  Skip that if it is an epoll instance or
+ * another anonymous file.  A file with a path may be on the mount, and stays unread for a retry. */
+static void read_until_locked(struct descriptors *d, size_t n, long *budget)
+{
+    while (n > 0 && read_batch(d, 1, budget))
+        n--;
+    if (n == 0)
+        return;
+    int has_path = locked_proc_has_path(d->thread, d->unread.ids[d->unread.n - 1]);
+    if (has_path != 1)
+        d->unread.n--;
+    /* Before Linux 5.14, every descriptor needs its link, which an exec may have locked. */
+    d->is_hidden |= has_path == -EWOULDBLOCK;
+}
+
 bool descriptors_read(struct descriptors *d, long *budget)
 {
     if (d->is_read)
@@ -82,12 +89,12 @@ bool descriptors_read(struct descriptors *d, long *budget)
         d->is_hidden = process_list_entries(d->thread, "fdinfo", SIZE_MAX, &d->unread) == -EACCES;
         d->list = xcalloc(d->unread.n + 1, sizeof d->list[0]);
     }
-    for (; d->unread.n > 0; --*budget) {
+    while (d->unread.n > 0) {
         if (*budget <= 0)
             return false;
-        int r = read_descriptor(d->thread, d->unread.ids[--d->unread.n], &d->list[d->n]);
-        d->n += r == 0;
-        d->is_hidden |= r == -EACCES;
+        size_t n = MIN(MIN(d->unread.n, LOCKED_PROC_BATCH), (size_t)*budget);
+        if (!read_batch(d, n, budget))
+            read_until_locked(d, n, budget);
     }
     qsort(d->list, d->n, sizeof d->list[0], compare);
     d->is_hidden = d->is_hidden && d->n == 0 && process_state(d->thread) != 'Z';
@@ -116,8 +123,8 @@ static struct id_list find(struct descriptors *d, const struct file_identity *fi
     struct id_list found = {0};
     assert(d->is_read);
     for (unsigned i = 0; i < FILE_IDENTITY_INOS && found.n == 0; i++) {
-        const struct descriptor key = {.ino = file->inos[i]};
-        const struct descriptor *at = bsearch(&key, d->list, d->n, sizeof key, compare);
+        const struct proc_descriptor key = {.ino = file->inos[i]};
+        const struct proc_descriptor *at = bsearch(&key, d->list, d->n, sizeof key, compare);
         if (at == NULL || key.ino == 0)
             continue;
         while (at > d->list && at[-1].ino == key.ino)
@@ -137,7 +144,7 @@ bool descriptors_may_have(struct descriptors *d, const struct file_identity *fil
     return found.n > 0 || d->is_hidden;
 }
 
-/* kcmp(2) blocks during an exec, which a running process can begin at any moment. */
+/* A process that runs or is in an exec may have closed the descriptors that were read. */
 static bool can_compare(uint32_t pid)
 {
     char state = process_state(pid);
@@ -152,11 +159,10 @@ compare_opens(const struct descriptors *a, uint32_t i, const struct descriptors 
         return SHARING_NONE;
     if (!can_compare(a->thread) || !can_compare(b->thread))
         return SHARING_UNKNOWN;
-    long r = syscall(SYS_kcmp, (pid_t)a->thread, (pid_t)b->thread, KCMP_FILE,
-                     (unsigned long)a->list[i].number, (unsigned long)b->list[k].number);
+    int r = locked_proc_is_same_open(a->thread, a->list[i].number, b->thread, b->list[k].number);
     if (r < 0)
         return SHARING_UNKNOWN;
-    return r == 0 ? SHARING_ALL : SHARING_NONE;
+    return r == 1 ? SHARING_ALL : SHARING_NONE;
 }
 
 size_t descriptors_count_opens(struct descriptors *d, const struct file_identity *file)
@@ -193,10 +199,10 @@ bool descriptors_are_closing(const struct descriptors *d)
     char text[16];
     if (d->n == 0)
         return !d->is_hidden;
-    /* The read below blocks during an exec, which closes descriptors too. */
-    if (!open_files_has_program(d->thread))
+    if (!open_files_has_program(d->thread)) /* An exec closes descriptors too. */
         return true;
-    return process_state(d->thread) != 'R' &&
-           proc_read(d->thread, "syscall", text, sizeof text) > 0 &&
-           strtol(text, NULL, 10) == SYS_close;
+    if (process_state(d->thread) == 'R')
+        return false;
+    ssize_t n = locked_proc_read(d->thread, "syscall", text, sizeof text);
+    return n == -EWOULDBLOCK || (n > 0 && strtol(text, NULL, 10) == SYS_close);
 }

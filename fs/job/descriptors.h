@@ -1,7 +1,7 @@
 /* Uses /proc to find the descriptors that another process has for a file of the mount.
  *
- * The mount receives no request.  Some kernels lock the links in /proc/PID/fd during an exec, which
- * may itself wait for the mount, so this module reads /proc/PID/fdinfo instead. */
+ * The mount receives no request.  Some kernels lock the links in /proc/PID/fd during an exec, and a
+ * job's new child is likely to be in one, so this module reads /proc/PID/fdinfo instead. */
 #ifndef HOLDFAST_FS_JOB_DESCRIPTORS_H
 #define HOLDFAST_FS_JOB_DESCRIPTORS_H
 
@@ -20,8 +20,8 @@ struct descriptors {
     uint32_t pid;
     uint32_t thread; /* A living thread, through which they were read. */
     bool is_read;
-    bool is_hidden;          /* The daemon may not inspect the process. */
-    struct descriptor *list; /* Sorted by inode number.  The owner frees it. */
+    bool is_hidden;               /* The daemon may not inspect the process. */
+    struct proc_descriptor *list; /* Sorted by inode number.  The owner frees it. */
     size_t n;
     struct id_list unread; /* The owner frees its `ids`. */
 };

@@ -1,6 +1,7 @@
 /* One proxied connection: a local client on one side ("near") and a node on the other ("far"). */
 #include "fs/proxy/proxy_internal.h"
 
+#include "fs/sys/locked_proc.h"
 #include "raftstore/base/log.h"
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/level.h"
@@ -406,10 +407,9 @@ static bool is_key(const char *given, const char *key)
 
 static bool shares_mount_namespace(uint32_t pid)
 {
-    char path[40];
     struct stat theirs, ours;
-    (void)snprintf(path, sizeof path, "/proc/%u/ns/mnt", pid);
-    if (pid == 0 || stat(path, &theirs) != 0 || stat("/proc/self/ns/mnt", &ours) != 0)
+    if (pid == 0 || locked_proc_stat(pid, "ns/mnt", &theirs) != 0 ||
+        stat("/proc/self/ns/mnt", &ours) != 0)
         return false;
     return theirs.st_dev == ours.st_dev && theirs.st_ino == ours.st_ino;
 }

@@ -1,10 +1,11 @@
 #include "fs/sys/blocked_threads.h"
 
+#include "fs/sys/locked_proc.h"
 #include "raftstore/base/buf.h"
-#include "raftstore/base/proc.h"
 #include "raftstore/base/process_tree.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,10 +34,14 @@ struct blocked_search {
     bool is_resumed;
 };
 
-static bool is_in_request(pid_t thread)
+static bool is_in_request(pid_t thread, unsigned *budget)
 {
     char text[256];
-    (void)proc_read((uint32_t)thread, "wchan", text, sizeof text);
+    /* A thread in exec(2) may be waiting for its FLUSH.  The delay makes this step the turn's last. */
+    if (locked_proc_read((uint32_t)thread, "wchan", text, sizeof text) == -EWOULDBLOCK) {
+        *budget = 1;
+        return true;
+    }
     /* A compiler may inline the function that waits into one of its callers. */
     return strstr(text, "request_wait_answer") != NULL ||
            (strstr(text, "fuse_") != NULL && strstr(text, "request") != NULL);
@@ -114,7 +119,7 @@ static void list_threads(struct blocked_search *s)
     }
 }
 
-static void examine_thread(struct blocked_search *s, int fuse_fd, void *arg)
+static void examine_thread(struct blocked_search *s, int fuse_fd, unsigned *budget, void *arg)
 {
     uint32_t id = s->threads.ids[--s->threads.n];
     pid_t thread = (pid_t)id;
@@ -128,7 +133,7 @@ static void examine_thread(struct blocked_search *s, int fuse_fd, void *arg)
     if (state == 'D' || (state == 'R' && s->is_resumed))
         s->visit(arg, thread, false);
     else if (state == 'S' && blocked_threads_has_unread(fuse_fd) &&
-             (takes_all || is_in_request(thread)))
+             (takes_all || is_in_request(thread, budget)))
         s->visit(arg, thread, true);
 }
 
@@ -142,7 +147,7 @@ bool blocked_search_step(struct blocked_search *s, int fuse_fd, unsigned *budget
         if (s->listing != NULL)
             list_threads(s);
         else if (s->threads.n > 0)
-            examine_thread(s, fuse_fd, arg);
+            examine_thread(s, fuse_fd, budget, arg);
         else
             open_process(s);
     }

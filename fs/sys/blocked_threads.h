@@ -10,8 +10,7 @@
 bool blocked_threads_has_unread(int fuse_fd);
 
 /* A search for the threads of a process and its descendants that may be waiting for an inode's lock,
- * or for the daemon to read their request.  Such a thread may be using another mount.  The search
- * reads no file in /proc that blocks during an exec. */
+ * or for the daemon to read their request.  Such a thread may be using another mount. */
 struct blocked_search;
 
 /* `visit` receives each thread that is found, and whether it may have an unread request. */

@@ -4,6 +4,7 @@
 #include <sched.h>
 #include <stdbool.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 /* Read the host name in the UTS namespace of `fd`, and return to that of `own_fd`. */
@@ -21,7 +22,7 @@ static bool read_name(int own_fd, int fd, char name[CONTAINER_NAME_BYTES])
 static bool is_name_of_init(int own_fd, const char *name)
 {
     char other[CONTAINER_NAME_BYTES];
-    int fd = open("/proc/1/ns/uts", O_RDONLY | O_CLOEXEC);
+    int fd = (int)syscall(SYS_pidfd_open, 1, 0u); /* /proc/1/ns/uts is locked during an exec. */
     if (fd < 0)
         return false;
     bool is_same = read_name(own_fd, fd, other) && strcmp(name, other) == 0;

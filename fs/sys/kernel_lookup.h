@@ -10,7 +10,9 @@
 bool kernel_repeats_lookups(void);
 
 /* Return false if the blocked thread `tid` is known to be inspecting, opening or creating a name.
- * The system call is unknown with io_uring, and if the daemon may not trace the thread. */
+ * The system call is unknown with io_uring, and if the daemon may not trace the thread.
+ *
+ * The thread must be waiting for the reply to a LOOKUP or GETATTR, or the call could block. */
 bool kernel_call_may_remove(uint32_t tid);
 
 #endif

@@ -10,6 +10,16 @@ bool lineage_contains(const struct lineage *l, struct process_id id)
     return false;
 }
 
+/* A provisional ID may belong to a later process with the same pid, so it authorizes nothing. */
+static bool lineage_proves(const struct lineage *l, struct process_id id)
+{
+    for (unsigned i = 0; i < l->n; i++)
+        if (process_equal(l->ids[i], id) &&
+            (!process_is_provisional(l->ids[i]) || l->ids[i].start == id.start))
+            return true;
+    return false;
+}
+
 bool successors_authorize(struct process_table *t,
                           const struct process_id *successors,
                           unsigned n_successors,
@@ -17,7 +27,7 @@ bool successors_authorize(struct process_table *t,
 {
     for (unsigned i = 0; i < n_successors; i++) {
         /* An ancestor of the caller is alive, or the caller would have been reparented. */
-        if (lineage_contains(caller, successors[i]))
+        if (lineage_proves(caller, successors[i]))
             return true;
         if (process_alive(t, successors[i]))
             return false;

@@ -13,9 +13,10 @@
  * A failed system call (EMFILE, ENOMEM, an unreadable /proc) never counts as the exit of a process:
  * only -ESRCH does.  The lookups also work when the daemon has no free descriptor.
  *
- * A process that is not cached is read from /proc/PID/stat.  On some kernels that read waits for
- * exec(2), which waits for the FLUSH of its close-on-exec descriptors.  FLUSH must therefore not
- * identify its caller.  It may use process_has_thread(), process_name() and process_job_of(). */
+ * A process that is not cached is read from /proc/PID/stat, which some kernels lock during exec(2)
+ * (fs/sys/locked_proc.h).  The process then gets a provisional ID (PROCESS_IN_EXEC), after a delay of
+ * a few milliseconds.  exec(2) sends a FLUSH, which should therefore not identify its caller.  It may
+ * use process_has_thread(), process_name() and process_job_of(). */
 #ifndef HOLDFAST_FS_SYS_PROCESS_H
 #define HOLDFAST_FS_SYS_PROCESS_H
 
@@ -33,18 +34,34 @@ struct process_id {
     uint64_t start; /* Start time in clock ticks since boot. */
 };
 
-static inline bool process_equal(struct process_id a, struct process_id b)
-{
-    return a.pid == b.pid && a.start == b.start;
-}
-
 /* In process_id.start: the other bits are a time at which the process existed. */
 #define PROCESS_SEEN (UINT64_C(1) << 63)
 
+/* Together with PROCESS_SEEN: an exec hid the start time when the process was identified. */
+#define PROCESS_IN_EXEC (UINT64_C(1) << 62)
+
+/* Return the latest time at which a process can have started. */
+static inline uint64_t process_ticks(struct process_id id)
+{
+    return id.start & ~(PROCESS_SEEN | PROCESS_IN_EXEC);
+}
+
+static inline bool process_is_provisional(struct process_id id)
+{
+    return (id.start & PROCESS_IN_EXEC) != 0;
+}
+
+/* A provisional ID equals every earlier ID with its pid, so an exec hides no lock from a fence. */
+static inline bool process_equal(struct process_id a, struct process_id b)
+{
+    return a.pid == b.pid && (a.start == b.start ||
+                              (process_is_provisional(a) && process_ticks(b) <= process_ticks(a)) ||
+                              (process_is_provisional(b) && process_ticks(a) <= process_ticks(b)));
+}
+
 static inline bool process_start_matches(struct process_id id, uint64_t start)
 {
-    return id.start == start ||
-           ((id.start & PROCESS_SEEN) != 0 && start <= id.start - PROCESS_SEEN);
+    return id.start == start || ((id.start & PROCESS_SEEN) != 0 && start <= process_ticks(id));
 }
 
 /* Identify the process that has `pid` now, without reading /proc/PID/stat.  Of the functions below,

@@ -539,6 +539,20 @@ static void test_error_is_not_an_exit(void **state)
     process_entry_unref(entry);
 }
 
+static void test_provisional_id_matches_earlier_ids_but_authorizes_nothing(void **state)
+{
+    struct process_id id = self();
+    struct process_id in_exec = {id.pid, process_seen_now(id.pid).start | PROCESS_IN_EXEC};
+    struct process_id later = {id.pid, process_ticks(in_exec) + 1};
+    (void)state;
+    assert_true(process_equal(id, in_exec));
+    assert_false(process_equal(later, in_exec));
+    assert_false(successors_authorize(table, &id, 1, &(struct lineage){.n = 1, .ids = {in_exec}}));
+    /* A lock that was taken during the exec belongs to the process afterwards. */
+    assert_true(successors_authorize(table, &in_exec, 1, &(struct lineage){.n = 1, .ids = {id}}));
+    assert_true(process_alive(table, in_exec));
+}
+
 static void test_owner_id_round_trips(void **state)
 {
     struct owner_namer namer, other;
@@ -615,6 +629,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(
             test_processes_are_identified_and_signaled_without_free_descriptors, setup, teardown),
         cmocka_unit_test_setup_teardown(test_error_is_not_an_exit, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_provisional_id_matches_earlier_ids_but_authorizes_nothing, setup, teardown),
         cmocka_unit_test(test_owner_id_round_trips),
         cmocka_unit_test(test_malformed_owner_id_is_rejected),
     };
