@@ -19,7 +19,7 @@ struct open_trace {
     struct job_origin opened;
     const struct id_list *heirs; /* See fs/job/membership.h.  Must outlive the trace. */
     struct id_list closers;      /* The processes that have closed a copy, and may have another. */
-    bool is_in_use;              /* A call has shown that the descriptor exists.  Not saved. */
+    bool is_in_use;              /* A call has shown that the descriptor exists. */
 
     /* Private. */
     struct open_trace *next, *previous; /* A ring of the traces of `ino`. */

@@ -17,6 +17,7 @@ static inline void saved_trace_fill(Saved__Handle *m, const struct open_trace *t
     m->opened_last_pid = t->opened.last_pid;
     m->closers = t->closers.ids;
     m->n_closers = t->closers.n;
+    m->is_in_use = t->is_in_use;
 }
 
 static inline void
@@ -28,7 +29,8 @@ saved_trace_restore(struct open_traces *all, const Saved__Handle *m, const struc
                            .opener = m->opener,
                            .opened = {.ticks = m->opened_ticks, .last_pid = m->opened_last_pid},
                            .heirs = heirs,
-                           .closers = {.ids = m->closers, .n = m->n_closers}};
+                           .closers = {.ids = m->closers, .n = m->n_closers},
+                           .is_in_use = m->is_in_use};
     if (t.node != 0)
         open_trace_add(all, &t);
 }

@@ -100,8 +100,10 @@ void holder_leave_on_unlock(struct lock_owner *l, const struct lock_want *want)
     if (l == NULL || !flock_unlocks_all(l, want))
         return;
     struct open_trace *t = open_trace_find(&l->file->fs->traces, l->handle->number);
-    if (t != NULL)
+    if (t != NULL) {
         t->is_in_use = true;
+        handle_changed(l->handle);
+    }
     l->is_unlocked = true;
     lock_owner_changed(l);
     stopping_cancel(&l->file->fs->stopping, l->handle->number, l->process);

@@ -41,7 +41,8 @@ static void add_inode(struct identities *all, const Saved__Inode *m)
 static void
 add_handle(struct saved_files *files, const struct identities *all, const Saved__Handle *m)
 {
-    if (m == NULL || m->awaits_job || (!m->was_locked && m->lease == 0))
+    /* An open that was never locked is needed too: it explains a descriptor of a locked file. */
+    if (m == NULL || m->awaits_job)
         return;
     const struct inode_numbers key = {.node = m->inode};
     const struct inode_numbers *inode =
