@@ -52,9 +52,15 @@ struct member *member_get(struct stopping *s, uint32_t pid); /* A new member is 
 void member_set_state(struct stopping *s, struct member *m, enum member_state state);
 void members_join(struct stopping *s, uint32_t a, uint32_t b);
 
+/* Return true if the member will be killed only because it holds flock or fcntl locks. */
+bool member_may_leave(const struct member *m);
+
 /* Apply an order.  member_order() writes it to the journal first. */
 void member_apply(struct stopping *s, const struct stop_order *order);
 void member_order(struct stopping *s, struct stop_order order);
+
+/* Remove a holder that has left from the pending searches. */
+void member_leave_searches(struct stopping *s, uint32_t pid);
 
 void search_queue(struct stopping *s, const struct lock_job *lock, struct stop_order order);
 void search_free(struct stopping *s, struct pending_search *p);

@@ -14,7 +14,7 @@ void journal_add_order(struct job_journal *j, const struct stop_order *order)
     } while (atomic_exchange(&j->slots[at % JOURNAL_ORDERS].stamp, WRITTEN(at)) == SKIPPED(at));
 }
 
-bool journal_next_order(struct job_journal *j, uint64_t *position, struct stop_order *ret)
+static bool read_next(struct job_journal *j, uint64_t *position, struct stop_order *ret)
 {
     while (*position < j->n_orders) {
         uint64_t at = (*position)++, stamp = j->slots[at % JOURNAL_ORDERS].stamp;
@@ -23,6 +23,28 @@ bool journal_next_order(struct job_journal *j, uint64_t *position, struct stop_o
                                                  SKIPPED(at));
         *ret = j->slots[at % JOURNAL_ORDERS].order;
         if (stamp == WRITTEN(at) && j->n_orders - at <= JOURNAL_ORDERS)
+            return true;
+    }
+    return false;
+}
+
+/* @end: the position after the order. */
+static bool is_obsolete(struct job_journal *j, const struct stop_order *order, uint64_t end)
+{
+    struct stop_order earlier;
+    uint64_t position = order->basis;
+    while (order->role == ROLE_HOLDER && read_next(j, &position, &earlier) && position < end) {
+        if (earlier.role == ROLE_NONE && earlier.process.pid == order->process.pid &&
+            order->plan.event_boot_ns <= earlier.plan.event_boot_ns)
+            return true;
+    }
+    return false;
+}
+
+bool journal_next_order(struct job_journal *j, uint64_t *position, struct stop_order *ret)
+{
+    while (read_next(j, position, ret)) {
+        if (!is_obsolete(j, ret, *position))
             return true;
     }
     return false;

@@ -2,7 +2,13 @@
  *
  * A signal is not part of a commit, and it can orphan the other members of its job.  Each member is
  * therefore written here before the first signal.  Either process can stall or die at any instruction,
- * so the journal has no lock.  All zeros is an empty journal, and new entries replace the oldest. */
+ * so the journal has no lock.  All zeros is an empty journal, and new entries replace the oldest.
+ *
+ * The supervisor works from a copy of the saved state, in which a holder can still have a lock that it
+ * has since unlocked or closed.  The daemon therefore writes that departure here, as an order with
+ * ROLE_NONE.  It covers the losses up to its `event_boot_ns`.
+ *
+ * Only fork(2) passes the journal on, so no two versions of the program share one. */
 #ifndef HOLDFAST_FS_JOB_JOURNAL_H
 #define HOLDFAST_FS_JOB_JOURNAL_H
 
@@ -28,6 +34,7 @@ struct stop_order {
     struct job_origin since; /* Later children are members too; all children if `ticks` is 0. */
     struct stop_plan plan;
     enum member_role role;
+    uint64_t basis; /* The author's view of the locks lacks any departure from this position on. */
 };
 
 /* Shows that a process has had the signal for an event, or that the job of its lock was searched. */
@@ -46,6 +53,7 @@ struct job_journal {
     _Atomic uint64_t n_saved; /* The mount's saved state reflects this many orders. */
     /* The previous supervisor or its standby may have sent signals that this journal lacks. */
     atomic_bool is_incomplete;
+    atomic_bool has_copy; /* The supervisor has a copy of the saved state. */
     struct {
         _Atomic uint64_t stamp;
         struct stop_order order;
@@ -55,7 +63,9 @@ struct job_journal {
 
 void journal_add_order(struct job_journal *j, const struct stop_order *order);
 
-/* Read the order at or after `*position`, and advance that.  Return: false at the end. */
+/* Read the order at or after `*position`, and advance that.  An order for a holder is skipped if it
+ * follows a departure that covers its loss, and that its author has missed.
+ * Return: false at the end. */
 bool journal_next_order(struct job_journal *j, uint64_t *position, struct stop_order *ret);
 
 /* Return the receipt for this work.  A new one has an `until_boot_ns` of 0. */

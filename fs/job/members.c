@@ -23,8 +23,11 @@ void stopping_init(struct stopping *s,
                    struct saved_state *saved,
                    struct stopping_hooks hooks)
 {
-    *s = (struct stopping){
-        .hooks = hooks, .journal = journal, .position = journal->n_saved, .saved = saved};
+    *s = (struct stopping){.hooks = hooks,
+                           .journal = journal,
+                           .position = journal->n_saved,
+                           .saved = saved,
+                           .first_departure = UINT64_MAX};
     TAILQ_INIT(&s->searches);
 }
 
@@ -113,14 +116,46 @@ void member_apply(struct stopping *s, const struct stop_order *order)
     member_set_state(s, m, o->plan.signal != 0 ? MEMBER_WAITING : MEMBER_RUNNING);
 }
 
+bool member_may_leave(const struct member *m)
+{
+    return m->state != MEMBER_KILLED && m->order.role == ROLE_HOLDER &&
+           stop_plan_is_final(&m->order.plan);
+}
+
+static void apply_departure(struct stopping *s, const struct stop_order *departure)
+{
+    struct member *m = member_find(s, departure->process.pid);
+    if (s->is_copy)
+        s->first_departure = MIN(s->first_departure, s->position - 1);
+    /* Only a daemon may save a departure, because the holder's other locks need their marks. */
+    if (s->is_copy && s->saved->records != NULL)
+        return;
+    if (m == NULL || !member_may_leave(m) ||
+        m->order.plan.event_boot_ns > departure->plan.event_boot_ns)
+        return;
+    m->order.role = ROLE_NONE;
+    member_set_state(s, m, MEMBER_DONE);
+}
+
 void stopping_sync(struct stopping *s)
 {
-    for (struct stop_order order; journal_next_order(s->journal, &s->position, &order);)
-        member_apply(s, &order);
+    for (struct stop_order order; journal_next_order(s->journal, &s->position, &order);) {
+        if (order.role == ROLE_NONE)
+            apply_departure(s, &order);
+        else
+            member_apply(s, &order);
+    }
+}
+
+bool stopping_is_outdated(struct stopping *s)
+{
+    stopping_sync(s);
+    return s->can_reload && s->journal->n_saved > s->first_departure;
 }
 
 void member_order(struct stopping *s, struct stop_order order)
 {
+    order.basis = MIN(s->position, s->first_departure);
     journal_add_order(s->journal, &order);
     stopping_sync(s);
 }

@@ -141,4 +141,9 @@ void stopping_restore(struct stopping *s, const struct records *records, const s
     }
     arena_deinit(&arena);
     stopping_sync(s);
+    FOREACH_MEMBER(m, s)
+    {
+        if (m->order.role == ROLE_NONE) /* The journal has a departure that the records lack. */
+            member_leave_searches(s, m->order.process.pid);
+    }
 }

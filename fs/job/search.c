@@ -155,7 +155,8 @@ static bool order_members(struct stopping *s, const struct pending_search *p)
 {
     struct stop_order order = p->order;
     bool is_reached = false;
-    if (order.process.pid != 0 && order.process.pid != s->search.holder)
+    if (stopping_is_outdated(s) ||
+        (order.process.pid != 0 && order.process.pid != s->search.holder))
         return false;
     /* A later loss of an offered lock names the job by the acquiring process, which may be a helper. */
     if (order.process.pid != 0)

@@ -29,7 +29,9 @@ static bool is_ordered_with(const struct member *child, const struct member *par
 /* Add those of a member's children that are new, and free the list. */
 static void add_children(struct stopping *s, const struct member *m, struct id_list children)
 {
-    for (size_t i = 0; i < children.n; i++) {
+    /* A departure is in the journal before the holder can start a child that must be spared. */
+    stopping_sync(s);
+    for (size_t i = 0; i < children.n && m->order.role != ROLE_NONE; i++) {
         const struct member *known = member_find(s, children.ids[i]);
         struct stop_order order = m->order;
         order.process = process_seen_now(children.ids[i]);
@@ -82,6 +84,11 @@ static long send_signal(struct stopping *s, struct member *m, uint64_t now_boot_
     long cost = follow(s, m, o.process.pid, JOB_FEW_THREADS);
     if (cost > MEMBER_READS)
         (void)process_list_children(o.process.pid, JOB_FEW_THREADS, &late);
+    stopping_sync(s);
+    if (m->order.plan.kill_boot_ns > o.plan.kill_boot_ns) { /* It has just left, or is thawed. */
+        free(late.ids);
+        return cost;
+    }
     int r = process_signal(o.process, o.uid, number);
     if (halts && r == 0) /* The process may have forked just before the signal. */
         (void)process_list_children(o.process.pid, JOB_FEW_THREADS, &late);
@@ -103,7 +110,8 @@ static long send_signal(struct stopping *s, struct member *m, uint64_t now_boot_
                  o.plan.signal != 0 ? "signaling the holder of a lost lock"
                                     : "grace period ended: killing the holder of a lost lock",
                  "pid=%u signal=%d result=%d", o.process.pid, number, r);
-    if (m->order.plan.signal == o.plan.signal) /* Otherwise follow() has read a newer order. */
+    /* The journal may have had a newer order, or a departure. */
+    if (m->state != MEMBER_DONE && m->order.plan.signal == o.plan.signal)
         member_set_state(s, m, number == SIGKILL ? MEMBER_KILLED : MEMBER_RUNNING);
     return cost;
 }
@@ -141,6 +149,8 @@ uint64_t stopping_step(struct stopping *s)
     long cost = 0;
     stopping_sync(s);
     searches_step(s);
+    if (stopping_is_outdated(s))
+        return 0;
     s->n_to_kill = 0;
     FOREACH_MEMBER(m, s)
     {
@@ -232,20 +242,11 @@ bool stopping_may_leave(struct stopping *s, uint32_t pid)
 {
     stopping_sync(s);
     const struct member *m = member_find(s, pid);
-    if (m == NULL || m->state == MEMBER_KILLED || m->order.role != ROLE_HOLDER)
-        return false;
-    return stop_plan_is_final(&m->order.plan);
+    return m != NULL && m->state != MEMBER_DONE ? member_may_leave(m) : s->journal->has_copy;
 }
 
-/* The journal omits this step, which must be saved together with the marks on the holder's locks. */
-void stopping_leave(struct stopping *s, uint32_t pid)
+void member_leave_searches(struct stopping *s, uint32_t pid)
 {
-    struct member *m = member_get(s, pid);
-    (void)follow(s, m, pid, SIZE_MAX);
-    if (m->order.role != ROLE_HOLDER) /* follow() has read a newer order. */
-        return;
-    m->order.role = ROLE_NONE;
-    member_set_state(s, m, MEMBER_DONE);
     struct pending_search *p, *next;
     TAILQ_FOREACH_SAFE(p, &s->searches, link, next) {
         if (p->order.process.pid == pid) {
@@ -256,7 +257,23 @@ void stopping_leave(struct stopping *s, uint32_t pid)
         }
     }
     s->n_cached = 0; /* The current search may have read the descriptors before the close. */
+}
+
+bool stopping_leave(struct stopping *s, uint32_t pid, uint64_t checked_boot_ns)
+{
+    stopping_sync(s);
+    const struct member *m = member_find(s, pid);
+    bool had_left = stopping_has_left(s, pid);
+    if (m != NULL && m->state != MEMBER_DONE)
+        (void)follow(s, m, pid, SIZE_MAX);
+    member_order(s, (struct stop_order){.process.pid = pid,
+                                        .plan.event_boot_ns = checked_boot_ns,
+                                        .role = ROLE_NONE});
+    if (had_left || !stopping_has_left(s, pid)) /* A newer order can prevent the departure. */
+        return false;
+    member_leave_searches(s, pid);
     LOG_INFO("not killing a holder that has given up its lost lock", "pid=%u", pid);
+    return true;
 }
 
 bool stopping_has_left(const struct stopping *s, uint32_t pid)

@@ -53,6 +53,11 @@ struct stopping {
     size_t n_to_kill;         /* The members whose SIGKILL was outstanding at the last step. */
     uint32_t next_polled;     /* A PID, or 0 for the first member. */
     uint64_t poll_boot_ns;
+
+    /* The supervisor sets the two flags. */
+    bool is_copy;             /* The locks come from a copy of the saved state. */
+    bool can_reload;          /* The caller replaces a copy that is outdated. */
+    uint64_t first_departure; /* The position of the first that the copy may lack, or UINT64_MAX. */
 };
 
 void stopping_init(struct stopping *s,
@@ -68,6 +73,11 @@ void stopping_restore(struct stopping *s, const struct records *records, const s
 
 /* Take over the orders that the mount's other process has written to the journal. */
 void stopping_sync(struct stopping *s);
+
+/* Return true if the daemon has saved a departure since the copy, and `can_reload` is set.  The holder
+ * may have new children by now, so the results of a search are valid only if this returns false after
+ * the search.  stopping_step() returns 0 for such a copy, and signals no process. */
+bool stopping_is_outdated(struct stopping *s);
 
 /* Stop the job of a lock, and mark the lock.  `lock` is copied. */
 void stopping_add(struct stopping *s,
@@ -112,11 +122,14 @@ uint32_t stopping_note_close(struct stopping *s, uint64_t handle, uint32_t tid);
 /* Call after the last close of an open file.  Any descriptor of the file then belongs to another open. */
 void stopping_note_release(struct stopping *s, uint64_t handle);
 
-/* Return true if a process will be killed only because it holds flock or fcntl locks. */
+/* Return true if a process will be killed only because it holds flock or fcntl locks, or if it is not a
+ * member, but the supervisor may be about to make it one. */
 bool stopping_may_leave(struct stopping *s, uint32_t pid);
 
-/* Spare such a process, and the children that it starts from now on. */
-void stopping_leave(struct stopping *s, uint32_t pid);
+/* Spare such a process, and the children that it starts from now on.
+ * @checked_boot_ns: the process has none of the locks that were lost until then.
+ * Return: true if it was a member, and has left. */
+bool stopping_leave(struct stopping *s, uint32_t pid, uint64_t checked_boot_ns);
 bool stopping_has_left(const struct stopping *s, uint32_t pid);
 
 /* Return true if a process is a running member of the job that keeps a lock. */

@@ -7,7 +7,7 @@
 
 static bool is_stopped(const struct lock_owner *l)
 {
-    if (l->lost || l->adopted != NULL)
+    if (l->lost || l->adopted != NULL || l->reinstate_by_boot_ns != 0)
         return true;
     /* A previous daemon may have signaled the loss of a restored lock without saving it. */
     bool is_restored = l->place == PLACE_UNKNOWN;
@@ -86,13 +86,24 @@ static void mark_other_locks(struct fs *fs, uint32_t pid)
 void holder_leave_after_close(struct fs *fs, uint32_t pid)
 {
     struct descriptors d = {.pid = pid};
-    if (stopping_may_leave(&fs->stopping, pid) && !has_unclosed_lock(fs, pid) &&
-        !may_have_lost_lock(fs, &d)) {
+    uint64_t now_boot_ns = clock_boot_ns(clock_system());
+    if (pid != 0 && stopping_may_leave(&fs->stopping, pid) && !has_unclosed_lock(fs, pid) &&
+        !may_have_lost_lock(fs, &d) && stopping_leave(&fs->stopping, pid, now_boot_ns))
         mark_other_locks(fs, pid);
-        stopping_leave(&fs->stopping, pid);
-    }
     free(d.list);
     free(d.unread.ids);
+}
+
+void holder_leave_restored(struct fs *fs)
+{
+    for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
+        FOREACH_OWNER(l, f) {
+            for (unsigned i = 0; i < l->n_successors; i++) {
+                if (stopping_has_left(&fs->stopping, l->successors[i].pid))
+                    mark_other_locks(fs, l->successors[i].pid);
+            }
+        }
+    }
 }
 
 void holder_leave_on_unlock(struct lock_owner *l, const struct lock_want *want)

@@ -5,8 +5,12 @@
 
 #include "fs/flock/request.h"
 
-/* Call when the member `pid` has closed a descriptor. */
+/* Call when the process `pid` has closed a descriptor.  `pid` may be 0. */
 void holder_leave_after_close(struct fs *fs, uint32_t pid);
+
+/* Call when all locks are restored.  The previous daemon may have written a departure to the journal,
+ * and died before it saved the marks on that holder's other locks. */
+void holder_leave_restored(struct fs *fs);
 
 /* Call before an unlock starts, whatever its result will be.  `l` may be NULL. */
 void holder_leave_on_unlock(struct lock_owner *l, const struct lock_want *want);

@@ -174,6 +174,7 @@ static void keep_other_locks(struct fs *fs, struct lock_job lost, const struct l
 void job_signal_restored(struct fs *fs)
 {
     uint64_t now_boot_ns = clock_boot_ns(clock_system());
+    holder_leave_restored(fs);
     if (!fs->stopping.journal->is_incomplete || !job_signal_applies(fs, NULL) ||
         fs->options->lost_freeze)
         return;
@@ -325,5 +326,7 @@ uint32_t job_signal_on_flush(struct handle *h, uint32_t tid)
         handle_changed(h);
     if (job != 0)
         holder_leave_after_close(h->fs, job);
+    else if (h->was_locked && s->journal->has_copy && tid != 0)
+        holder_leave_after_close(h->fs, process_leader_of(tid));
     return job;
 }

@@ -178,6 +178,7 @@ static void load(struct holders *h, const struct records *records)
 void lost_signal_load(struct holders *h, const struct records *records)
 {
     lost_signal_clear(h);
+    h->journal->has_copy = stop_plan_applies(h->options, true);
     load(h, records);
 }
 
@@ -186,7 +187,8 @@ void lost_signal_save(struct holders *h, struct records *records)
     lost_signal_clear(h);
     h->unsaved.records = records;
     load(h, records);
-    lost_signal_send_due(h); /* Applies the receipts, so that the successor repeats no signal. */
+    /* This applies the receipts, so that the successor repeats no signal. */
+    lost_signal_send_due(h, -1);
     saved_write(&h->unsaved);
     if (records_ok(records))
         h->journal->n_saved = h->stopping.position;
@@ -248,6 +250,7 @@ void lost_signal_clear(struct holders *h)
     saved_init(&h->unsaved, NULL);
     stopping_init(&h->stopping, h->journal, &h->unsaved,
                   (struct stopping_hooks){.offer_locks = offer_locks, .arg = h});
+    h->stopping.is_copy = true;
     h->stopping.search.traces = &h->files.traces;
 }
 
@@ -255,6 +258,7 @@ void lost_signal_expect(struct holders *h, int records_fd, uint64_t deadline_boo
 {
     uint64_t now_boot_ns = clock_boot_ns(clock_system());
     lost_signal_clear(h);
+    h->journal->has_copy = false;
     h->live_fd = records_fd;
     if (records_fd >= 0 && deadline_boot_ns != STOP_NEVER)
         h->late_boot_ns = deadline_boot_ns != 0 ? MAX(deadline_boot_ns, now_boot_ns) + LATE_NS
@@ -288,6 +292,7 @@ static void reload(struct holders *h, uint64_t now_boot_ns)
 {
     struct records *records = NULL;
     lost_signal_expect(h, h->live_fd, STOP_NEVER);
+    h->journal->has_copy = stop_plan_applies(h->options, true);
     if (records_snapshot(h->live_fd, &records) == 0)
         load(h, records);
     else
@@ -295,7 +300,7 @@ static void reload(struct holders *h, uint64_t now_boot_ns)
     records_close(records);
 }
 
-void lost_signal_send_due(struct holders *h)
+void lost_signal_send_due(struct holders *h, int records_fd)
 {
     uint64_t now_boot_ns = clock_boot_ns(clock_system());
     if (h->live_fd >= 0 && h->step_boot_ns != 0 && signal_due_boot_ns(h) <= now_boot_ns)
@@ -307,9 +312,15 @@ void lost_signal_send_due(struct holders *h)
         stop(h, &h->list[h->n_signaled++], LOSS_EXPIRED, now_boot_ns);
     if (h->step_boot_ns > now_boot_ns)
         return;
+    h->stopping.can_reload = records_fd >= 0;
     h->step_boot_ns = stopping_step(&h->stopping);
     if (stopping_deadline_boot_ns(&h->stopping) == STOP_NEVER)
         h->step_boot_ns = STOP_NEVER;
+    if (stopping_is_outdated(&h->stopping)) {
+        lost_signal_expect(h, records_fd, STOP_NEVER);
+        h->late_boot_ns = now_boot_ns; /* The next call makes a new copy. */
+    }
+    h->stopping.can_reload = false;
 }
 
 bool lost_signal_send_until(struct holders *h, int fd)
@@ -321,7 +332,7 @@ bool lost_signal_send_until(struct holders *h, int fd)
         uint64_t ms = due_boot_ns > now_boot_ns ? (due_boot_ns - now_boot_ns) / NS_PER_MS + 1 : 0;
         if (poll(&p, 1, (int)(ms < WAIT_MAX_MS ? ms : WAIT_MAX_MS)) > 0)
             return true;
-        lost_signal_send_due(h);
+        lost_signal_send_due(h, -1);
     }
     return false;
 }

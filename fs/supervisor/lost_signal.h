@@ -43,7 +43,10 @@ void lost_signal_expect(struct holders *h, int records_fd, uint64_t deadline_boo
 
 /* Return when lost_signal_send_due() must next be called, or UINT64_MAX for never. */
 uint64_t lost_signal_due_boot_ns(const struct holders *h);
-void lost_signal_send_due(struct holders *h);
+
+/* Do one turn's work.
+ * @records_fd: the saved state if a daemon is running, which can make the list outdated; otherwise -1. */
+void lost_signal_send_due(struct holders *h, int records_fd);
 
 /* Block, and send each signal when it is due, until `fd` is readable or no signal is left.
  * Return: true if `fd` is readable. */

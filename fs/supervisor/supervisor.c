@@ -435,7 +435,7 @@ static bool watch(struct supervisor *k)
                            {.fd = k->offer_fd, .events = POLLIN}};
     for (;;) {
         bool limited = k->until_boot_ns != 0 && !k->ready;
-        lost_signal_send_due(&k->holders);
+        lost_signal_send_due(&k->holders, k->records_fd);
         if (limited && time_left_ms(k) == 0)
             return false;
         if (poll(fds, 3, poll_timeout_ms(k, limited)) < 0 && errno != EINTR)
@@ -589,14 +589,14 @@ static void upgrade(struct supervisor *k)
 static int start_in_time(struct supervisor *k, int *ret_status)
 {
     /* The new daemon would otherwise find the same expired locks at the same moment. */
-    lost_signal_send_due(&k->holders);
+    lost_signal_send_due(&k->holders, -1);
     int r = start(k, ret_status);
     if (r < 0 && k->mounted)
         LOG_WARN("no daemon can be started for the mount: cannot create a process; retrying",
                  "error=%d", -r);
     while (r < 0 && k->mounted && now() < k->until_boot_ns) {
         (void)poll(NULL, 0, FORK_PAUSE_MS);
-        lost_signal_send_due(&k->holders);
+        lost_signal_send_due(&k->holders, -1);
         r = start(k, ret_status);
     }
     return r;

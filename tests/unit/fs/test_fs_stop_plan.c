@@ -92,6 +92,37 @@ static void test_receipt_covers_one_process_and_event(void **state)
     free(j);
 }
 
+/* Return true if readers get an order that follows the departure of process 7 at NOW_NS. */
+static bool outlasts_departure(struct stop_order order)
+{
+    struct job_journal *j = xcalloc(1, sizeof *j);
+    uint64_t position = 1;
+    journal_add_order(
+        j, &(struct stop_order){.process.pid = 7, .plan.event_boot_ns = NOW_NS, .role = ROLE_NONE});
+    journal_add_order(j, &order);
+    bool is_read = journal_next_order(j, &position, &order);
+    free(j);
+    return is_read;
+}
+
+static void test_departure_cancels_only_outdated_orders_for_its_holder(void **state)
+{
+    const struct stop_order outdated = {
+        .process.pid = 7, .plan.event_boot_ns = NOW_NS, .role = ROLE_HOLDER};
+    struct stop_order other_process = outdated, later_loss = outdated, member = outdated,
+                      informed = outdated;
+    (void)state;
+    other_process.process.pid = 8;
+    later_loss.plan.event_boot_ns++;
+    member.role = ROLE_MEMBER;
+    informed.basis = 1;
+    assert_false(outlasts_departure(outdated));
+    assert_true(outlasts_departure(other_process));
+    assert_true(outlasts_departure(later_loss));
+    assert_true(outlasts_departure(member));
+    assert_true(outlasts_departure(informed));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -99,6 +130,7 @@ int main(void)
         cmocka_unit_test(test_cause_selects_the_signal),
         cmocka_unit_test(test_reader_skips_unfinished_and_overwritten_orders),
         cmocka_unit_test(test_receipt_covers_one_process_and_event),
+        cmocka_unit_test(test_departure_cancels_only_outdated_orders_for_its_holder),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
