@@ -15,6 +15,8 @@ sim_exe = executable(
   files(
     '../../fs/job/membership.c',
     '../../fs/job/open_trace.c',
+    '../../fs/supervisor/lost_signal.c',
+    '../../fs/supervisor/saved_files.c',
     '../../raftstore/base/records.c',
     '../model/fairness/oracle.c',
     'alarm.c',
@@ -38,6 +40,7 @@ sim_exe = executable(
     'jobs/leave.c',
     'jobs/proc.c',
     'jobs/program.c',
+    'jobs/supervisor.c',
     'jobs/task.c',
     'kernel.c',
     'ledger.c',
@@ -79,6 +82,8 @@ sim_exe = executable(
   link_args: [
     '-Wl,--wrap=read,--wrap=write,--wrap=version_text',
     '-Wl,--wrap=records_commit,--wrap=records_landing,--wrap=saved_check',
+    '-Wl,--wrap=journal_add_order,--wrap=journal_receipt,--wrap=stopping_restore',
+    '-Wl,--wrap=deadline_recount_ns',
     '-Wl,--wrap=proc_last_pid,--wrap=process_parent_of',
     '-Wl,--wrap=process_count_threads,--wrap=process_leader_of,--wrap=process_list_children',
   ],

@@ -75,6 +75,12 @@ void mount_end(struct mount *m)
     daemon_free(m);
 }
 
+void mount_sleep(struct mount *m, uint64_t ns)
+{
+    m->asleep_ns = world_now_ns(m->site.world) + ns;
+    m->awake_ns = clock_local_ns(m->asleep_ns, m->site.clock.drift_ppm, m->site.clock.offset_ns);
+}
+
 /* ---- Entry points ------------------------------------------------------------------------ */
 
 void mount_think(struct mount *m, unsigned process)
@@ -94,9 +100,7 @@ void mount_think(struct mount *m, unsigned process)
     } else if (process == 0 && !world_is_healed(w) && world_chance(w, 8)) {
         uint64_t ns = world_lasting(w, 10 * NS_PER_MS, 2500 * NS_PER_MS);
         world_trace(w, "mount %u stops for %.3f s", m->site.number, (double)ns / 1e9);
-        m->asleep_ns = world_now_ns(w) + ns;
-        m->awake_ns =
-            clock_local_ns(m->asleep_ns, m->site.clock.drift_ppm, m->site.clock.offset_ns);
+        mount_sleep(m, ns);
     } else if (m->jobs != NULL) {
         sim_jobs_think(m, process);
     } else {

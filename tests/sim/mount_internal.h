@@ -38,6 +38,8 @@ struct daemon {
 void mount_cut_off(struct mount *m);
 /* Kill the daemon and its supervisor, and mount again later. */
 void mount_end(struct mount *m);
+/* Pause the daemon's timers and connections for this much world time. */
+void mount_sleep(struct mount *m, uint64_t ns);
 
 /* ---- mount_invariant.c ---- */
 

@@ -10,6 +10,7 @@
 #include "tests/sim/mount_internal.h"
 
 #include "tests/sim/cable.h"
+#include "tests/sim/jobs/jobs.h"
 #include "tests/sim/outage.h"
 
 #include <assert.h>
@@ -162,6 +163,8 @@ void keeper_kill(struct mount *m)
     if (!m->kernel.is_down || world_has_gates(w))
         m->daemon->deadline_boot_ns = client_info(m->daemon->client).session_deadline_boot_ns;
     m->incidents.n_deaths++;
+    if (m->jobs != NULL)
+        supervisor_end_turns(m);
     copy_landing(m->daemon);
     m->daemon->left_journal = copy_journal(m->daemon->journal);
     m->daemon->left = copy_memory(m->daemon->records);

@@ -26,8 +26,8 @@ static const struct task *running_member(const struct sim_job *j)
     return task_is_running(j->child) ? j->child : task_is_running(j->cleaner) ? j->cleaner : NULL;
 }
 
-/* Return true if the host has been running with a daemon for the last `ns`.  The supervisor, which
- * signals while there is no daemon, is not simulated. */
+/* Return true if the host has been running with a daemon for the last `ns`.  The supervisor signals only
+ * for a late daemon, and can be delayed itself. */
 static bool has_run_for(const struct mount *m, uint64_t ns)
 {
     return !m->kernel.is_down && mount_now_ns(m) > m->awake_ns + ns;

@@ -1,6 +1,8 @@
 /* Starts and retires the jobs of one mount, and delivers the mount's signals to them. */
 #include "tests/sim/jobs/job.h"
 
+#include "tests/sim/mount_internal.h"
+
 #include <signal.h>
 #include <stdlib.h>
 
@@ -60,6 +62,7 @@ void sim_jobs_new(struct mount *m)
     m->jobs = xcalloc(1, sizeof *m->jobs);
     m->jobs->tasks = (struct task_table){
         .kernel = &m->kernel, .on_signal = on_signal, .on_exit = program_on_exit};
+    m->jobs->supervisor = supervisor_new(m);
     m->kernel.tasks = &m->jobs->tasks;
     m->kernel.is_alive = is_alive;
     m->kernel.parent = parent_of;
@@ -94,6 +97,7 @@ void sim_jobs_abort(struct mount *m)
 {
     struct sim_job *j, *next;
     task_table_abort(&m->jobs->tasks);
+    supervisor_end_turns(m);
     LIST_FOREACH_SAFE(j, &m->jobs->all, link, next)
         retire(j);
 }
@@ -101,6 +105,7 @@ void sim_jobs_abort(struct mount *m)
 void sim_jobs_free(struct mount *m)
 {
     task_table_deinit(&m->jobs->tasks);
+    supervisor_free(m->jobs->supervisor);
     free(m->jobs);
 }
 
@@ -111,6 +116,28 @@ static bool is_over(const struct sim_job *j)
             return false;
     }
     return sim_job_has_exited(j);
+}
+
+/* Make the daemon late while it stops a job, or for its session's deadline.  Some holders then give up
+ * their locks at about the time when it resumes. */
+static void consider_late_daemon(struct mount *m)
+{
+    struct world *w = m->site.world;
+    struct sim_job *j;
+    if (m->site.is_dead)
+        return;
+    bool is_stopping = stopping_deadline_boot_ns(&m->daemon->fs.stopping) != STOP_NEVER;
+    uint64_t ns = world_between(w, 10 * NS_PER_MS, 40 * NS_PER_MS);
+    if (world_chance(w, 8))
+        ns += daemon_session_remaining_ns(m);
+    else if (!is_stopping || !world_chance(w, 150))
+        return;
+    if (!supervisor_make_daemon_late(m, ns))
+        return;
+    LIST_FOREACH(j, &m->jobs->all, link) {
+        if (world_chance(w, 500))
+            leave_after(j, ns - 10 * NS_PER_MS + world_below(w, 30 * NS_PER_MS));
+    }
 }
 
 void sim_jobs_think(struct mount *m, unsigned slot)
@@ -132,6 +159,7 @@ void sim_jobs_think(struct mount *m, unsigned slot)
         m->counts.jobs++;
         program_start(j);
     }
+    consider_late_daemon(m);
 }
 
 const char *sim_jobs_pick_lock(struct world *w, uint64_t *ret_token)

@@ -66,6 +66,7 @@ struct sim_jobs {
     LIST_HEAD(, sim_job) all; /* A job stays until its locks are free. */
     struct sim_job *slots[MOUNT_PROCESSES];
     unsigned n_names;
+    struct sim_supervisor *supervisor;
 };
 
 static inline struct world *sim_job_world(const struct sim_job *j)
@@ -105,8 +106,18 @@ void program_on_exit(struct task *t);
 void leave_to_child(struct sim_job *j);
 /* Let the holder unlock or close its locks, and live on.  Does nothing if it has a lease. */
 void leave_begin(struct sim_job *j);
+/* Do the same after this much world time. */
+void leave_after(struct sim_job *j, uint64_t ns);
 /* Let the holder close its second lock, and request it again. */
 void leave_and_retake(struct sim_job *j);
+
+/* ---- supervisor.c ---- */
+
+struct sim_supervisor *supervisor_new(struct mount *m);
+void supervisor_free(struct sim_supervisor *s);
+/* Delay the daemon, and let the supervisor act for it.  Return: false if it is not running. */
+bool supervisor_make_daemon_late(struct mount *m, uint64_t ns);
+bool supervisor_is_acting(const struct mount *m);
 
 /* ---- check.c ---- */
 

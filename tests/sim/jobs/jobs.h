@@ -1,11 +1,12 @@
 /* The option --jobs: mounts with lost=TERM and grace= run trees of processes that hold locks.
  *
- *     task.c      processes, descriptors and exits
- *     proc.c      the mount's view of them
- *     host.c      the jobs of one mount
- *     program.c   what the processes of a job do
- *     check.c     the promises of mount.holdfast(8), JOBS
- *     breaker.c   a client that breaks and releases the jobs' locks
+ *     task.c        processes, descriptors and exits
+ *     proc.c        the mount's view of them
+ *     host.c        the jobs of one mount
+ *     program.c     what the processes of a job do
+ *     supervisor.c  the supervisor, while the daemon is late
+ *     check.c       the promises of mount.holdfast(8), JOBS
+ *     breaker.c     a client that breaks and releases the jobs' locks
  *
  * The checks see calls, signals and the cluster's log, but not the daemon's memory. */
 #ifndef HOLDFAST_SIM_JOBS_JOBS_H
@@ -25,6 +26,9 @@ void sim_jobs_think(struct mount *m, unsigned slot);
 /* Check the effects of a command.  @is_own: the mount has sent it. */
 void sim_jobs_on_command(struct mount *m, const struct lock_effects *effects, bool is_own);
 void sim_jobs_check_end(struct mount *m);
+
+/* Let the supervisor finish a delayed turn and drop its copy, as at a heartbeat or the daemon's end. */
+void supervisor_end_turns(struct mount *m);
 
 /* Return the name of a random lock that a job of any mount holds, or NULL. */
 const char *sim_jobs_pick_lock(struct world *w, uint64_t *ret_token);

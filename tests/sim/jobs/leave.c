@@ -4,6 +4,8 @@
 #include <errno.h>
 #include <sys/file.h>
 
+#define STEPS_OF_A_CLOSE 4u
+
 static void set_lock(struct task *t, bool locks, task_step then)
 {
     const struct task_file *f = &t->files[t->fd];
@@ -75,8 +77,24 @@ void leave_begin(struct sim_job *j)
         j->locks[fd].is_held &= j->holder_state == HOLDER_CLOSES;
     if (j->signaled_ns == 0)
         leave_to_child(j);
+    else if (world_chance(sim_job_world(j), 150))
+        keeper_plan(j->mount, STEPS_OF_A_CLOSE);
     j->holder->fd = 0;
     give_up(j->holder);
+}
+
+static void on_leave_due(struct call *c)
+{
+    struct task *t = c->arg;
+    if (!task_is_running(t))
+        return;
+    site_enter(&t->job->mount->site);
+    leave_begin(t->job);
+}
+
+void leave_after(struct sim_job *j, uint64_t ns)
+{
+    world_call(sim_job_world(j), ns, on_leave_due, j->holder);
 }
 
 /* ---- Taking a lock again ----------------------------------------------------------------- */

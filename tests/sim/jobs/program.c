@@ -69,7 +69,8 @@ static void on_term_handled(struct call *c)
 {
     struct task *t = c->arg;
     struct mount *m = t->table->kernel->arg;
-    if (!task_is_running(t) || m->asleep_ns > world_now_ns(m->site.world))
+    bool is_host_stopped = m->asleep_ns > world_now_ns(m->site.world) && !supervisor_is_acting(m);
+    if (!task_is_running(t) || is_host_stopped)
         return;
     site_enter(&m->site);
     if (chance(t->job, 600))
