@@ -160,6 +160,12 @@ void member_order(struct stopping *s, struct stop_order order)
     stopping_sync(s);
 }
 
+void stopping_outdate_copy(struct stopping *s)
+{
+    if (s->journal->has_copy)
+        member_order(s, (struct stop_order){.role = ROLE_NONE});
+}
+
 void stopping_await_unknown(struct stopping *s, uint32_t job, uint64_t until_boot_ns)
 {
     struct member *m = member_get(s, job);

@@ -74,10 +74,13 @@ void stopping_restore(struct stopping *s, const struct records *records, const s
 /* Take over the orders that the mount's other process has written to the journal. */
 void stopping_sync(struct stopping *s);
 
-/* Return true if the daemon has saved a departure since the copy, and `can_reload` is set.  The holder
- * may have new children by now, so the results of a search are valid only if this returns false after
- * the search.  stopping_step() returns 0 for such a copy, and signals no process. */
+/* Return true if the daemon has saved a departure, an open or a close since the copy, and `can_reload`
+ * is set.  /proc then no longer matches the copy, so the results of a search are valid only if this
+ * returns false after the search.  stopping_step() returns 0 for such a copy, and signals no process. */
 bool stopping_is_outdated(struct stopping *s);
+
+/* Call in the daemon when a file is opened or closed.  This writes a departure without a process. */
+void stopping_outdate_copy(struct stopping *s);
 
 /* Stop the job of a lock, and mark the lock.  `lock` is copied. */
 void stopping_add(struct stopping *s,

@@ -291,6 +291,7 @@ void job_signal_on_open(struct handle *h, uint32_t tid)
                            .opened = job_origin_now(0),
                            .heirs = &h->heirs};
     open_trace_add(&h->fs->traces, &t);
+    stopping_outdate_copy(&h->fs->stopping);
     handle_changed(h);
 }
 
@@ -324,6 +325,7 @@ uint32_t job_signal_on_flush(struct handle *h, uint32_t tid)
     if ((is_enabled || is_needed) && may_have_forked_since_open(h) &&
         job_note_close(&h->heirs, tid, is_enabled))
         handle_changed(h);
+    stopping_outdate_copy(s);
     if (job != 0)
         holder_leave_after_close(h->fs, job);
     else if (h->was_locked && s->journal->has_copy && tid != 0)
