@@ -144,9 +144,10 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
         return;
     }
     /* An interrupted fcntl(2) can resume through another descriptor, which needs these changes too. */
-    mark_locked(h);
-    if (want->mode != RANGE_NONE)
+    if (want->mode != RANGE_NONE) {
+        mark_locked(h);
         referent_apply(h, ON_USE);
+    }
     struct lock_request *r = NULL;
     if (l != NULL && want->mode != RANGE_NONE && !is_lost)
         r = lock_request_find_interrupted(l, want, fuse_req_ctx(req)->pid);

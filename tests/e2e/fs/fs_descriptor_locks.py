@@ -121,6 +121,16 @@ def test_idle_or_refused_descriptor_has_no_part_in_a_later_lock():
             check_all(check, [(unlocked, False), (refused, False), (unlocked, True)])
 
 
+def test_unlock_through_a_descriptor_does_not_hide_the_end_of_its_lease():
+    with racing() as race:
+        a, _ = race.hosts()
+        creator, reader = pinned_lease(a, "job"), a.open("job")
+        fcntl.lockf(creator, TRY)
+        fcntl.lockf(reader, fcntl.LOCK_UN)
+        os.write(creator, b"release\n")
+        assert attempt(os.pread, reader, 64, 0) == "ENOENT"
+
+
 def test_descriptor_whose_range_was_refused_does_not_share_the_loss_of_another_range():
     with racing("files") as race:
         a, b = race.hosts()
