@@ -75,8 +75,8 @@ def lock_refusals(call: Call, file: File) -> Iterator[Refusal]:
     conflicts = [lock for lock in file.locks if lock.conflicts(wanted)]
     if any(lock.same_family(wanted) for lock in conflicts):
         return  # A disk refuses the call too.
-    descriptions = {d.description for d in call.process.descriptors.values() if d.description.file is file}
-    is_only = len(descriptions) == 1 or all(lock.op != "setlk" for lock in conflicts)
+    used = {description for process, description in file.setlk_users if process is call.process}
+    is_only = used <= {wanted.description} or all(lock.op != "setlk" for lock in conflicts)
     may_combine = is_only and not wanted.description.inherited and all(
         lock.description is wanted.description and lock.exclusive and lock.whole for lock in conflicts)
     if conflicts and not may_combine:

@@ -48,6 +48,7 @@ class File:
     waiters: list[Lock] = field(default_factory=list)
     combined: Description | None = None  # The open file that got both kinds of locks and still holds the second.
     first_op: str = ""  # The kind that it got first.
+    setlk_users: set[tuple[Process, Description]] = field(default_factory=set)  # How the holders took these locks.
     was_locked: bool = False
     has_new_owner: bool = False
     moved_by: set[int] = field(default_factory=set)  # The mounts that have renamed it.
@@ -189,6 +190,11 @@ class State:
     def refresh_attributes(self, file: File) -> None:
         file.attributes = Attributes.of(os.fstat(file.pin))
 
+    def record_grant(self, file: File, lock: Lock) -> None:
+        if lock.op == "setlk":
+            file.setlk_users.add((lock.process, lock.description))
+        self.refresh_locks(file)
+
     def refresh_locks(self, file: File) -> None:
         before, file.locks = file.locks, set()
         for process, descriptor in self.descriptors(file):
@@ -198,6 +204,8 @@ class State:
                     file.locks.add(Lock(LOCK_OPS[words[2]], words[4] == "WRITE", int(words[7]), end, process,
                                         descriptor.description))
         file.was_locked |= bool(file.locks)
+        holders = {lock.process for lock in file.locks if lock.op == "setlk"}
+        file.setlk_users = {(process, description) for process, description in file.setlk_users if process in holders}
         if not file.combined:
             file.first_op = next((lock.op for lock in before), "")
         elif (all(lock.description is not file.combined for lock in file.locks) or

@@ -31,6 +31,7 @@ class Setup:
     timeout_s: float
     break_lock: Callable[[str, str], object]  # Takes a path and a fencing token.
     is_default: bool = False  # The mounts lack the option `files`.
+    restart_daemons: Callable[[], None] = lambda: None  # A local directory has no daemon.
     n_trials: int = 0
 
 
@@ -228,6 +229,8 @@ class Trial:
         if call.op == "close":
             del process.descriptors[call.args[0]]
             self.after_close(file)
+        elif call.op in LOCKING and call.lock and wanted == 0:
+            state.record_grant(file, call.lock)
         elif call.op in LOCKING:
             state.refresh_locks(file)
         if wanted < 0:

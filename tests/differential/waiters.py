@@ -70,4 +70,4 @@ class Waiters:
             call.process.waiting = False
             file.waiters.pop(0)
             self.calls.remove(call)
-            self.state.refresh_locks(file)
+            self.state.record_grant(file, call.lock)

@@ -25,12 +25,6 @@ def open_flags(text: str) -> int:
     return sum(getattr(os, flag) for flag in text.split("|"))
 
 
-def requested_lock(op: str, process: Process, d: Description, kind: str, *args: str) -> Lock:
-    start, length = (0, 0) if op == "flock" else map(int, args[:2])
-    span = range(start, start + length if length else N_BYTES)
-    return Lock(op, process, [d], dict.fromkeys(span, kind == "exclusive"), d.locks_name)
-
-
 class Model:
     """Each method do_OP applies a call, or raises Refused."""
 
@@ -75,9 +69,6 @@ class Model:
                                              any(d in lock.descriptions for lock in d.file.locks)):
             return d.file
         return self.names.get(d.name)
-
-    def is_same(self, first: Description, second: Description) -> bool:
-        return (self.target(first) or first.name) == (self.target(second) or second.name)
 
     def holds(self, d: Description) -> bool:
         return any(file.lease is d or any(d in lock.descriptions for lock in file.granted) for file in self.files)
@@ -196,10 +187,10 @@ class Model:
         process.descriptors = {label: other for label, other in process.descriptors.items() if other is not d}
         is_last = d not in self.descriptions()
 
+        fcntl_locks = self.fcntl_locks(process, d, is_release=True)
+
         def is_released(lock: Lock) -> bool:
-            if lock.op != "setlk":
-                return is_last and d in lock.descriptions
-            return lock.process is process and self.is_same(d, lock.descriptions[0])
+            return lock in fcntl_locks if lock.op == "setlk" else is_last and d in lock.descriptions
 
         self.forget_ended([lock for lock in self.ended if is_released(lock)])
         for locks in (self.lost, *(file.granted for file in self.files)):
@@ -361,8 +352,35 @@ class Model:
 
     # flock and fcntl.
 
+    def fcntl_locks(self, process: Process, d: Description, is_release: bool) -> list[Lock]:
+        """Return the process's fcntl locks that a call through the descriptor acts on, starting with its own.
+
+        A lock that has ended belongs only to the descriptors that took it, and a dead descriptor releases no other."""
+        granted = [lock for file in self.files for lock in file.granted]
+        locks = [lock for lock in (*self.lost, *self.ended, *granted) if lock.op == "setlk" and lock.process is process]
+        own = [lock for lock in locks if d in lock.descriptions]
+        if is_release and d.is_dead:
+            return own
+        return own + [lock for lock in locks if lock in granted and lock not in own and lock.is_reached_by(d)]
+
+    def requested_lock(self, op: str, process: Process, d: Description, kind: str, *args: str) -> Lock:
+        start, length = (0, 0) if op == "flock" else map(int, args[:2])
+        span = range(start, start + length if length else N_BYTES)
+        held = self.fcntl_locks(process, d, is_release=kind == "unlock") if op == "setlk" else []
+        return Lock(op, process, [d], dict.fromkeys(span, kind == "exclusive"), d.locks_name,
+                    held[0].first if held else d, d.name)
+
+    def file_to_lock(self, wanted: Lock) -> File | None:
+        """The descriptors of a removed file share one fcntl lock, whether it is on that file or on the name."""
+        d = wanted.descriptions[0]
+        for file in self.files if d.file and wanted.op == "setlk" else ():
+            if any(lock.owner == wanted.owner for lock in file.locks):
+                return file
+        return self.lock_target(d)
+
     def lock(self, op: str, process: Process, d: Description, kind: str, *args: str) -> None:
-        wanted, file = requested_lock(op, process, d, kind, *args), self.lock_target(d)
+        wanted = self.requested_lock(op, process, d, kind, *args)
+        file = self.file_to_lock(wanted)
         if d.locks_name and file and file.all_names:
             wanted.is_of_name = None
         if kind == "unlock":
@@ -380,7 +398,6 @@ class Model:
         d.creates_on_close = False
         refuse_if(d.is_lost, ESTALE)
         d.has_requested_lock = True
-        d.has_requested_setlk |= op == "setlk"
         file = file or self.create(d)
         if not any(lock.owner == wanted.owner for lock in file.granted):
             refuse_if(not self.names_of(file), ESTALE)
@@ -401,7 +418,7 @@ class Model:
         process.waits_for = wanted
 
     def unlock(self, wanted: Lock) -> None:
-        if file := self.lock_target(wanted.descriptions[0]):
+        if file := self.file_to_lock(wanted):
             file.release(wanted)
 
     def grant(self, file: File, wanted: Lock) -> None:
@@ -483,15 +500,18 @@ class Model:
     def rename_errors(self, process: Process, name: str, to: str) -> list[int]:
         file, replaced = self.names[name], self.names.get(to)
         is_linked = len(self.names_of(file)) > 1
+        # The holders and waiters of a name stay there, and the cluster does not merge them with the file's lock.
         stays_locked = replaced and self.names_of(replaced) == [to] and any(
-            lock.is_of_name for lock in (*replaced.locks, *(replaced.waiters if is_linked else ())))
+            lock.is_of_name for lock in (*replaced.locks, *replaced.waiters))
+        # A descriptor that is older than a lease would keep writing to the old name.
+        has_older_locker = any(d.file is not file for lock in file.owner_locks for d in lock.descriptions)
         conditions = {
             ESTALE: self.is_fenced_off(process, name, file) or self.is_fenced_off(process, to, replaced),
             EPERM: file.lease and not process.descends_from(file.lease.opener),
             EEXIST: replaced and (file.lease or replaced.lease),
             EBUSY: (not is_linked and any(lock.process.mount != process.mount for lock in file.locks)) or
             any(self.target(d) is not file for lock in file.locks for d in lock.descriptions) or
-            (stays_locked and (is_linked or file.locks)),
+            (stays_locked and (is_linked or file.locks)) or has_older_locker,
         }
         return [number for number, applies in conditions.items() if applies]
 

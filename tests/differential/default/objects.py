@@ -46,7 +46,6 @@ class Description:
     is_displaced: bool = False
     candidate: File | None = None  # The file that such a lookup has found.
     has_requested_lock: bool = False
-    has_requested_setlk: bool = False
     awaits_report: bool = False  # It has opened a lease, or a held lock read-only, and has not read yet.
     note_end: int = -1  # The offset after its latest note.
     opened_free_name: bool = False
@@ -58,6 +57,16 @@ class Description:
         """Whether it was opened on a lease and is not bound to a small file."""
         return bool(self.opened and self.opened.lessee and not (self.file and self.file.is_stored))
 
+    @property
+    def is_dead(self) -> bool:
+        """Whether its lock is lost, its name has been removed, or its lease has ended."""
+        return self.is_lost or self.is_void or (self.is_of_lease and not self.opened.lease)
+
+    @property
+    def fcntl_file(self) -> File | str:
+        """Two descriptors share a process's fcntl locks if they are bound to one small file, or have one name."""
+        return self.file if self.file and self.file.is_stored else self.name
+
 
 @dataclass(eq=False)
 class Lock:
@@ -67,12 +76,22 @@ class Lock:
     descriptions: list[Description]  # The owner has locked through these.
     bytes: dict[int, bool]
     is_of_name: bool | None
+    first: Description  # The description that created the owner.  A process can have several fcntl owners.
+    name: str  # The name of the description at the request.
     was_split: bool = False
     was_released: bool = False  # An owner has released the lease that backed it.
 
     @property
-    def owner(self) -> tuple[str, Process | Description]:
-        return self.op, self.process if self.op == "setlk" else self.descriptions[0]
+    def owner(self) -> tuple[str, Process | Description, Description]:
+        return self.op, self.process if self.op == "setlk" else self.first, self.first
+
+    def is_reached_by(self, d: Description) -> bool:
+        """Whether an fcntl call of the lock's process through another descriptor acts on this lock.
+
+        A lease that is renamed onto a descriptor's name is a second file there, as on a local disk."""
+        has_moved_lease = self.first.is_of_lease and self.first.file and self.name != d.name
+        file = self.first.candidate or self.first.fcntl_file  # A lookup binds a holder in any case.
+        return file == d.fcntl_file and not (has_moved_lease and d.file is not self.first.file)
 
     def remove(self, unlocked: Lock) -> None:
         self.was_split = True

@@ -6,7 +6,7 @@ results that depend on a mount's caches.
 import os
 
 from call import LOCKING
-from default.model import Model, requested_lock
+from default.model import Model
 from default.objects import N_BYTES, Description, File, Lock, Process
 from steps import Step
 
@@ -51,14 +51,14 @@ def is_skipped(model: Model, process: Process, step: Step, d: Description | None
     file = files[0]
     if d and is_binding_open(model, d):
         return True
-    if op in ("setlk", "close") and is_fcntl_owner_open(model, process, d):
+    if op in ("setlk", "close") and is_shared_binding_open(process, d):
         return True
     if op in CHANGES and d and d.is_of_lease and file and file.lease and file is not d.opened and model.holds(d):
         return True  # The model does not bind the descriptor of an ended lease to a later one that it has locked.
     if op == "pwrite" and file and file.lease:  # The model does not join the writes of a note.
         return d.note_end >= 0 if d.flags & os.O_APPEND else d.note_end == int(step.args[2])
     if op in LOCKING:
-        return is_lock_open(model, requested_lock(op, process, d, *step.args[1:]), step)
+        return is_lock_open(model, model.requested_lock(op, process, d, *step.args[1:]), step)
     if op in ("rename", "unlink"):
         return file is not None and is_removal_open(model, process, step, files)
     if op == "link":  # The model has no linked leases.
@@ -81,30 +81,19 @@ def is_binding_open(model: Model, d: Description) -> bool:
     return d.candidate not in (None, model.target(d))
 
 
-def is_fcntl_owner_open(model: Model, process: Process, d: Description) -> bool:
-    """Whether the process has locked through another descriptor that may or may not count as the same file."""
-    for lock in (*model.lost, *model.ended, *(lock for file in model.files for lock in file.granted)):
-        other = lock.descriptions[0]
-        if lock.owner != ("setlk", process) or other is d:
-            continue
-        is_related = (other.name == d.name or model.is_same(d, other) or (d.opened and d.opened is other.opened) or
-                      ((file := model.lock_target(d)) and lock in file.granted))
-        is_certain = d.file is other.file and (not d.file or model.names_of(d.file)) and not any(
-            each.is_of_lease or each.is_lost or (each.is_displaced and not each.file) for each in (d, other))
-        is_certain = is_certain or (d.file and d.file is other.file and d.file.lease)
-        if is_related and not is_certain:
-            return True
-    return False
+def is_shared_binding_open(process: Process, d: Description) -> bool:
+    """Whether rule 1 leaves open if the descriptor is bound to a file on which its process has an fcntl lock."""
+    if d.file or not d.candidate:
+        return False
+    locks = [lock for lock in d.candidate.locks if lock.op == "setlk" and lock.process is process]
+    # A hidden descriptor is not bound together with one that was opened later, because their inodes differ.
+    return any(d not in lock.descriptions and (lock.first.is_hidden or not d.is_hidden) for lock in locks)
 
 
 def is_lock_open(model: Model, wanted: Lock, step: Step) -> bool:
     d, process = wanted.descriptions[0], wanted.process
     if d.file and d.file.all_names and not model.names_of(d.file) and d.locks_name is not False:
         return True  # The descriptor locks the name under which its mount has last seen the file.
-    if wanted.op == "setlk" and step.args[1] != "unlock" and any(
-            other is not d and other.has_requested_setlk and not model.holds(other) and
-            (other.name == d.name or model.is_same(d, other)) for other in process.descriptors.values()):
-        return True  # The descriptor of the process's earlier fcntl lock may report the loss of this one too.
     if (file := model.lock_target(d)) is None:
         return False
     if any(d in waiter.descriptions for waiter in file.waiters):
@@ -115,9 +104,7 @@ def is_lock_open(model: Model, wanted: Lock, step: Step) -> bool:
             lock.owner == wanted.owner for lock in file.owner_locks)
         return any(d in waiter.descriptions or "wait" in step.args or replaces for waiter in file.owner_waiters)
     if any((lock.op == "flock") != (wanted.op == "flock") and d in lock.descriptions for lock in file.locks):
-        return True  # The model has no combined locks.
-    if wanted.op == "flock" and d.has_requested_setlk and any(lock.owner == ("setlk", process) for lock in file.locks):
-        return True  # The same: a process's fcntl locks belong to the first descriptor that it has used.
+        return True  # The model has no combined locks, so properties.py checks only that this call succeeds.
     if wanted.op == "ofd_setlk" and any(lock.owner == wanted.owner and lock.process is not process
                                         for lock in file.locks):
         return True  # The manual does not tell which of two processes then acts for the lock.
