@@ -17,6 +17,8 @@ test fails if that list differs from `differences.py`.
     -o files --replay FILE                                  replay a failure, which is printed in minimized form
     --local                                                 check the test itself on two local directories
 
+tests/differential/explore runs all short sequences instead of random ones.
+
 Only one process is active at a time, so `taskset -c 0` speeds up a search. The generator omits calls with several
 correct outcomes: blocking calls that convert a lock or could deadlock, changes to a lease that has a hard link, and
 changes to a lease's mode or owner by another process of its user or root.
@@ -25,17 +27,17 @@ import argparse
 import os
 import sys
 
-from cluster import Cluster, Test, check, run_case
+from cluster import Test, check, run_case
 from default.generator import WEIGHTS as DEFAULT_WEIGHTS
 from differences import check_manual
 from generate import WEIGHTS
+from mounts import select_mounts, start_mounts
 from search import Search, replay
-from steps import SYNTAX, Sequence, parse
+from steps import RESTART, SYNTAX, Sequence, parse
 from trial import Setup, Statistics
 from workers import Pool
 
 OPTION_SETS = ("files", "files,persist", "default")
-PATIENT = "ttl=10m,session_ttl=10m,timeout=10m"  # No lock expires because the machine is slow.
 
 
 def sequence_file(path: str) -> Sequence:
@@ -62,30 +64,11 @@ def parse_arguments(arguments: list[str]) -> argparse.Namespace:
     return parser.parse_args(arguments)
 
 
-def is_default(options: str) -> bool:
-    return not {"files", "persist", "local"} & set(options.split(","))
-
-
-def start_mounts(t: Test, cluster: Cluster, option_sets: list[str]) -> dict[str, tuple[str, ...]]:
-    """Start the cluster, and the mounts for each set of options.  Return a directory on each mount."""
-    t.need_root()
-    t.need_fuse()
-    cluster.start()
-    cluster.wait_files()
-    directories = {}
-    for number, options in enumerate(option_sets):
-        hosts = dict.fromkeys((f"a{number}", f"b{number}"), "" if options == "default" else f",{options}")
-        if is_default(options):
-            hosts[f"observer{number}"] = ",files,persist"
-        directories[options] = tuple(cluster.mount(host, options=f"{PATIENT},host={host}{more}").dir
-                                     for host, more in hosts.items())
-    return directories
-
-
 def run(setup: Setup, arguments: argparse.Namespace) -> bool:
     """Return whether all sequences have passed."""
     if arguments.replay:
-        unknown = {step.op for step in arguments.replay.steps} - set(DEFAULT_WEIGHTS if setup.is_default else WEIGHTS)
+        known = {*(DEFAULT_WEIGHTS if setup.is_default else WEIGHTS), RESTART.op}
+        unknown = {step.op for step in arguments.replay.steps} - known
         check(not unknown, f"cannot replay {sorted(unknown)} with these mount options; select others with -o")
         mismatch = replay(setup, arguments.replay, Statistics())
         print(mismatch or "the sequence passes")
@@ -110,16 +93,16 @@ def main(t: Test, defaults: tuple[str, ...] = ()) -> None:
     os.mkdir(reference)
     os.mkdir(local)
     cluster, option_sets = t.cluster(1), arguments.options or OPTION_SETS
-    mounts = {"local": (local, local)} if arguments.local else start_mounts(t, cluster, option_sets)
+    mounts = {"local": []} if arguments.local else start_mounts(t, cluster, option_sets)
     pool = Pool(t.program("differential_worker"))
     setup = Setup(pool, (local, local), reference, False, arguments.local, arguments.timeout,
                   lambda path, token: cluster.cli("break", path, "--token", token))
     failed = []
     try:
-        for options, setup.mounts in mounts.items():
+        for options in mounts:
             print(f"# options: {options}", flush=True)
-            setup.leases = not arguments.local and "persist" not in options.split(",")
-            setup.is_default = is_default(options)
+            if not arguments.local:
+                select_mounts(setup, options, mounts[options])
             if not run(setup, arguments):
                 failed.append(options)
     finally:

@@ -8,7 +8,7 @@ from differences import Difference
 from failure import Mismatch
 from generate import Generator
 from shrink import shrink
-from steps import Sequence
+from steps import RESTART, Sequence
 from trial import Setup, Statistics, Trial
 
 ATTEMPTS_PER_STEP = 20
@@ -23,11 +23,29 @@ def replay(setup: Setup, sequence: Sequence, statistics: Statistics) -> Mismatch
     try:
         with start_trial(setup, sequence, statistics) as trial:
             for step in sequence.steps:
-                trial.run(step)
+                if step.op == RESTART.op:
+                    setup.restart_daemons()
+                else:
+                    trial.run(step)
             trial.finish()
     except Mismatch as mismatch:
         return mismatch
     return None
+
+
+def print_failure(setup: Setup, title: str, sequence: Sequence, mismatch: Mismatch) -> None:
+    """Print a failing sequence in minimized form."""
+    def reproduce(candidate: Sequence) -> Mismatch | None:
+        result = replay(setup, candidate, Statistics())
+        return result if result and result.kind == mismatch.kind else None
+
+    timeout_s, setup.timeout_s = setup.timeout_s, min(setup.timeout_s, SHRINK_TIMEOUT_S)
+    shrunk = shrink(sequence, lambda candidate: reproduce(candidate) is not None)
+    setup.timeout_s = timeout_s
+    if confirmed := reproduce(shrunk):
+        print(f"# {title}: {confirmed}\n# shrunk from {len(sequence.steps)} steps\n{shrunk}\n", flush=True)
+    else:
+        print(f"# {title}: {mismatch}\n# not shrunk: the failure is intermittent\n{sequence}\n", flush=True)
 
 
 class Search:
@@ -57,21 +75,8 @@ class Search:
         except Mismatch as mismatch:
             self.failures[mismatch.kind].append(seed)
             if len(self.failures[mismatch.kind]) == 1:
-                self.print_failure(seed, sequence, mismatch)
+                print_failure(self.setup, f"seed {seed}", sequence, mismatch)
         return sequence
-
-    def print_failure(self, seed: int, sequence: Sequence, mismatch: Mismatch) -> None:
-        def reproduce(candidate: Sequence) -> Mismatch | None:
-            result = replay(self.setup, candidate, Statistics())
-            return result if result and result.kind == mismatch.kind else None
-
-        timeout_s, self.setup.timeout_s = self.setup.timeout_s, min(self.setup.timeout_s, SHRINK_TIMEOUT_S)
-        shrunk = shrink(sequence, lambda candidate: reproduce(candidate) is not None)
-        self.setup.timeout_s = timeout_s
-        if confirmed := reproduce(shrunk):
-            print(f"# seed {seed}: {confirmed}\n# shrunk from {len(sequence.steps)} steps\n{shrunk}\n", flush=True)
-        else:
-            print(f"# seed {seed}: {mismatch}\n# not shrunk: the failure is intermittent\n{sequence}\n", flush=True)
 
     def print_totals(self) -> None:
         statistics, seconds = self.statistics, time.monotonic() - self.started

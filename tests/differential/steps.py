@@ -29,6 +29,8 @@ SYNTAX = {
     "unlink": "PATH", "mkdir": "PATH [MODE]", "rmdir": "PATH",
     # Only for default mounts.  "expire" shortens the TTL of a lease and waits, and "break" runs `holdfast break`.
     "fsync": "FD", "renew": "FD", "release": "FD", "expire": "FD", "break": "PATH",
+    # Kill the daemons of both mounts.  Only the explorer generates this step, and its process does not matter.
+    "restart": "",
 }
 
 
@@ -39,6 +41,9 @@ class Step(NamedTuple):
 
     def __str__(self) -> str:
         return " ".join((self.process, self.op, *self.args))
+
+
+RESTART = Step("p0", "restart")
 
 
 class User(NamedTuple):

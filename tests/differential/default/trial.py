@@ -60,10 +60,12 @@ def encode(step: Step, description: Description | None) -> bytes:
 
 class DefaultTrial:
     """A context manager with the interface of Trial."""
+    active: list["DefaultTrial"] = []  # The explorer keeps several trials open across a restart of the daemons.
 
     def __init__(self, setup: Setup, sequence: Sequence, statistics: Statistics) -> None:
         self.setup, self.sequence, self.statistics = setup, sequence, statistics
         self.unpredicted: list[Step] = []
+        self.compares_state = True  # If false, a step is compared with the cluster only to wait for its effect.
         setup.n_trials += 1
         self.name = str(setup.n_trials)
         self.directories = [f"{top}/{self.name}" for top in setup.mounts]
@@ -74,9 +76,11 @@ class DefaultTrial:
         self.state = Model(Disk(f"{setup.reference}/{self.name}", *sequence.top))
 
     def __enter__(self) -> "DefaultTrial":
+        self.active.append(self)
         return self
 
     def __exit__(self, *_: object) -> None:
+        self.active.remove(self)
         for process in self.state.processes.values():
             process.on_mount.stop(kill=True)
             process.on_disk.stop(kill=True)
@@ -149,6 +153,8 @@ class DefaultTrial:
                 self.check_inode_number(process, description)
         except Mismatch as mismatch:
             raise Mismatch(f"{what}: {mismatch.kind}", mismatch.detail) from None
+        except OSError as e:
+            raise Mismatch(f"{what}: {outcome(-e.errno)} while comparing", str(e)) from None
         return True
 
     def perform(self, process: Process, step: Step, description: Description | None, wanted: int) -> Response | None:
@@ -224,7 +230,9 @@ class DefaultTrial:
                 return True
             return False
 
-        if not is_asynchronous or not eventually(agrees, self.setup.timeout_s):
+        if is_asynchronous and eventually(agrees, self.setup.timeout_s):
+            return
+        if is_asynchronous or self.compares_state:
             self.observe()
 
     def report(self, name: str, key: str) -> list[str]:
@@ -259,7 +267,8 @@ class DefaultTrial:
         for mount, top in enumerate(self.setup.mounts[:2]):
             with open(f"{top}/.holdfast/status", encoding="utf-8") as f:
                 got = int(re.findall("^waiters=(.*)", f.read(), re.M)[0])
-            wanted = sum(bool(p.waits_for) for p in self.state.processes.values() if p.mount == mount)
+            wanted = sum(bool(p.waits_for) for trial in self.active for p in trial.state.processes.values()
+                         if p.mount == mount)
             if got != wanted:
                 raise Mismatch("wrong number of waiting calls", f"mount {mount} has {got} instead of {wanted}")
 
@@ -274,6 +283,9 @@ class DefaultTrial:
         got = len({value for key, value in fields if key == "owner"}), int(dict(fields).get("waiters", 0))
         if got != (wanted := (len(file.locks) + bool(file.lease), len(file.waiters))):
             raise Mismatch("wrong holders or waiters", f"{name} has {got} instead of {wanted}")
+        is_exclusive = bool(file.lease) or any(True in lock.bytes.values() for lock in file.locks)
+        if (("mode", "exclusive") in fields) != is_exclusive:
+            raise Mismatch("a lock has the wrong mode", f"{name}: {report!r}")
         if file.lease and dict(fields).get("note", "") != file.note:
             raise Mismatch("a lease has the wrong note", f"{name}: {report!r} instead of {file.note!r}")
         if not file.lease and (text := os.read(fd, 4096)) != file.text:

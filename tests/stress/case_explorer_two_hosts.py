@@ -1,0 +1,12 @@
+#!/usr/bin/python3
+"""The scenes on two default mounts show no difference at full depth, also with daemon restarts."""
+# seconds: 300
+# sanitized: no
+from cluster import run_case
+from explore import main
+from explorer.scenes import SCENES
+
+NAMES = [name for name, scene in SCENES.items() if scene.options == "default" and "p1" in scene.moves]
+
+if __name__ == "__main__":
+    run_case(lambda t: main(t, ("--full", "--restarts", *NAMES)))
