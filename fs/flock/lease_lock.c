@@ -21,6 +21,20 @@ bool lease_lock_is_lost(const struct handle *h)
     return false;
 }
 
+void lease_lock_keep_loss(const struct lock_owner *l)
+{
+    const struct lock_link *link;
+    if (!lock_owner_locks_lease(l) || !l->adopted->lost)
+        return;
+    TAILQ_FOREACH(link, &l->links, in_owner) {
+        struct handle *h = link->handle;
+        if (h->closed || h->lease == l->adopted) /* The creator's descriptor checks its lease. */
+            continue;
+        h->lost = true;
+        handle_changed(h);
+    }
+}
+
 static struct lease *
 find_pinned(struct fs *fs, const struct target *target, uid_t uid, struct process_id process)
 {

@@ -12,6 +12,10 @@
 /* Return true if the descriptor has a lock on a lease that was lost, rather than released. */
 bool lease_lock_is_lost(const struct handle *h);
 
+/* If the owner's lease is lost, record that in its descriptors, so that they still report the loss
+ * after the close of one of them has ended their links. */
+void lease_lock_keep_loss(const struct lock_owner *l);
+
 /* Return the live, pinned lease that backs a lock of this caller on this descriptor, or NULL. */
 struct lease *lease_lock_find_lease(const struct handle *h, uid_t uid, struct process_id process);
 

@@ -121,6 +121,25 @@ def test_idle_or_refused_descriptor_has_no_part_in_a_later_lock():
             check_all(check, [(unlocked, False), (refused, False), (unlocked, True)])
 
 
+def test_lock_on_a_lost_lease_stays_lost_when_another_of_its_descriptors_is_closed():
+    def check(is_earlier, restarts):
+        a, _ = race.hosts()
+        earlier = a.open("job", CREATE) if is_earlier else None
+        creator = pinned_lease(a, "job")
+        fd = earlier if is_earlier else a.open("job")
+        fcntl.lockf(fd, TRY)
+        fcntl.lockf(creator, TRY)
+        race.break_lock(a, "job")
+        wait_for(lambda: attempt(os.fsync, fd) == "ESTALE")
+        a.close(creator)
+        if restarts:
+            kill(race.mounts[0])
+        assert [attempt(os.fsync, fd), attempt(os.write, fd, b"late")] == ["ESTALE", "ESTALE"]
+
+    with racing() as race:
+        check_all(check, list(itertools.product((False, True), repeat=2)))
+
+
 def test_unlock_through_a_descriptor_does_not_hide_the_end_of_its_lease():
     with racing() as race:
         a, _ = race.hosts()
