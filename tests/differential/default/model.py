@@ -91,7 +91,9 @@ class Model:
     def look_up(self, process: Process, name: str, through: Description | None = None) -> File | None:
         """The caller's mount sees what has the name, which binds its descriptors (rule 1)."""
         file = self.names.get(name)
-        for d in self.of_name(name) if file and file.lease and not through else ():
+        if file and file.lease and through:
+            return file  # Only a lookup by name shows the mount where another mount has moved a lease.
+        for d in self.of_name(name) if file and file.lease else ():
             d.is_hidden |= d.opener.mount == process.mount
         for d in self.descriptions() if file else ():
             if d.opener.mount != process.mount or (self.target(d) if file.is_stored else d.file) is not file:

@@ -141,10 +141,14 @@ class File:
         return bool(self.lease and self.is_pinned and process.descends_from(self.lessee))
 
     def blocks_owner(self, wanted: Lock) -> bool:
-        """The locks on a lease exclude the other owners, so a process can have both an flock and an fcntl lock."""
-        return any(lock.conflicts(wanted) and
-                   (lock.process is not wanted.process or (lock.op == "flock") == (wanted.op == "flock"))
-                   for lock in self.owner_locks)
+        """The locks on a lease exclude the other owners, so a process can have both an flock and an fcntl lock.
+
+        Its fcntl locks do not conflict there either, even if their descriptors count as two files."""
+        def is_compatible(lock: Lock) -> bool:
+            has_both_kinds = (lock.op == "flock") != (wanted.op == "flock")
+            return lock.process is wanted.process and (has_both_kinds or lock.op == wanted.op == "setlk")
+
+        return any(lock.conflicts(wanted) and not is_compatible(lock) for lock in self.owner_locks)
 
     @property
     def granted(self) -> list[Lock]:
