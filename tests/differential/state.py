@@ -207,7 +207,7 @@ class State:
         holders = {lock.process for lock in file.locks if lock.op == "setlk"}
         file.setlk_users = {(process, description) for process, description in file.setlk_users if process in holders}
         if not file.combined:
-            file.first_op = next((lock.op for lock in before), "")
+            file.first_op = min((lock.op for lock in before), default="")
         elif (all(lock.description is not file.combined for lock in file.locks) or
               all(lock.op == file.first_op for lock in file.locks)):
             file.combined = None
