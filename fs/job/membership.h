@@ -31,7 +31,7 @@ struct lock_job {
     struct process_id keeper;    /* The process for which a lease is renewed, or {0, 0}. */
     const struct id_list *heirs; /* NULL if the descriptor is closed. */
     struct file_identity file;
-    bool is_lost_alone;   /* The mount's other holds of the file remain valid.  Not saved. */
+    bool is_lost_alone;   /* The mount's other holds of the file remain valid. */
     bool has_other_opens; /* The file may also be open through other descriptors. */
     bool
         has_acquirer_closed; /* It remains the holder only if it has another copy of the descriptor. */

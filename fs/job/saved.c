@@ -53,6 +53,7 @@ static void pack_search(const struct saved *s, struct buf *out)
     lock.n_pids = lock.n_starts = p->lock.n_successors;
     lock.holders = p->lock.n_holders;
     lock.has_acquirer_closed = p->lock.has_acquirer_closed;
+    lock.is_lost_alone = p->lock.is_lost_alone;
     lock.token = p->lock.token;
     lock.handle = p->lock.handle;
     lock.keeper = &keeper;
@@ -80,6 +81,7 @@ static void restore_search(struct stopping *s, const Saved__LockJob *m, struct s
                             .keeper = saved_process_id(m->keeper),
                             .file.device = m->device,
                             .has_acquirer_closed = m->has_acquirer_closed,
+                            .is_lost_alone = m->is_lost_alone,
                             .has_other_opens = true};
     struct process_id *successors =
         saved_successors_take(m->pids, m->n_pids, m->starts, &lock.n_successors);

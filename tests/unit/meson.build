@@ -53,6 +53,12 @@ unit_tests = {
     'deps': [fs_dep, client_dep],
     'objects': mount_holdfast.extract_objects('job/journal.c', 'job/plan.c'),
   },
+  'fs/fs_stop_saved': {
+    'deps': [fs_dep, saved_pb_dep, client_dep],
+    'objects': mount_holdfast.extract_objects(
+      'job/journal.c', 'job/members.c', 'job/plan.c', 'job/run_client.c', 'job/saved.c', 'job/search.c', 'job/signals.c',
+    ),
+  },
   'fs/fs_stop_signals': {
     'deps': [fs_dep, saved_pb_dep, client_dep],
     'objects': mount_holdfast.extract_objects('job/journal.c', 'job/members.c', 'job/plan.c', 'job/signals.c'),
