@@ -69,6 +69,21 @@ static struct lock_owner *owner_for(struct handle *h, const struct lock_want *wa
     return lock_owner_find(h, want->kind, owner);
 }
 
+static void mark_locked(struct handle *h)
+{
+    if (h->was_locked)
+        return;
+    h->was_locked = true;
+    if (h->inode->pinned == 0)
+        inode_pin_number(h->inode, h->inode->file);
+    /* The kernel may still cache the number that the inode had as a name. */
+    if (h->inode->pinned != h->inode->number && h->referent.scope == SCOPE_FILE_OR_NAME)
+        fs_notify_attr_changed(h->fs, h->inode->number);
+    /* The cached status report still shows the previous holder. */
+    handle_drop_snapshot(h);
+    handle_changed(h);
+}
+
 void lock_request_restart(struct lock_request *r)
 {
     struct lock_owner *old = r->lock_owner;
@@ -82,8 +97,10 @@ void lock_request_restart(struct lock_request *r)
     struct lock_owner *l = owner_for(r->handle, &r->want, old->kernel_owner);
     lock_request_join(
         r, l != NULL ? l : lock_owner_new(r->handle, r->want.kind, old->kernel_owner, r->process));
-    if (l == NULL)
+    if (l == NULL) {
         r->lock_owner->is_unlocked = old->is_unlocked;
+        mark_locked(r->handle); /* The new owner is linked to the descriptor, even for an unlock. */
+    }
     lock_owner_unref(old);
     if (flock_may_begin(r->lock_owner))
         lock_request_begin(r);
@@ -111,21 +128,6 @@ unlocks_released_lease(const struct handle *h, uint64_t owner, const struct lock
     const struct lock_owner *l =
         w->mode == RANGE_NONE ? lock_owner_find_to_release(h, w->kind, owner) : NULL;
     return l != NULL && lock_owner_locks_lease(l) && !l->adopted->lost;
-}
-
-static void mark_locked(struct handle *h)
-{
-    if (h->was_locked)
-        return;
-    h->was_locked = true;
-    if (h->inode->pinned == 0)
-        inode_pin_number(h->inode, h->inode->file);
-    /* The kernel may still cache the number that the inode had as a name. */
-    if (h->inode->pinned != h->inode->number && h->referent.scope == SCOPE_FILE_OR_NAME)
-        fs_notify_attr_changed(h->fs, h->inode->number);
-    /* The cached status report still shows the previous holder. */
-    handle_drop_snapshot(h);
-    handle_changed(h);
 }
 
 void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want)
