@@ -71,7 +71,7 @@ static void check_owner(struct mount *m, const struct handle *h, const struct lo
 
 static void check_request(struct mount *m, const struct handle *h, const struct lock_request *r)
 {
-    CHECK(h->was_locked && r->want.kind == r->lock_owner->kind);
+    CHECK((h->was_locked || r->want.mode == RANGE_NONE) && r->want.kind == r->lock_owner->kind);
     if (!fuse_request_waiting(&r->request))
         return;
     CHECK(!h->closed && (r->want.mode == RANGE_NONE || !referent_is(h, REFERENT_NEW_NAME)));

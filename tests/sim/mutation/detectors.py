@@ -1,6 +1,6 @@
 """A detector is a test, or one seed of a random test, that fails with a mutation and passes without it.
 
-Its text is a kind followed by arguments, such as "unit lock_lapsed" or "sim --mounts --seed 7".
+Its text is a kind followed by arguments, such as "unit lock_lapsed", "explore leases" or "sim --mounts --seed 7".
 """
 import os
 import re
@@ -25,6 +25,8 @@ def targets(detector: str) -> list[str]:
     kind, name = detector.split()[:2]
     if kind in END_TO_END:
         return PRODUCT
+    if kind == "explore":
+        return [*PRODUCT, "tests/differential/differential_worker"]
     return [f"tests/unit/test_{name}" if kind == "unit" else SEEDED[kind]]
 
 
@@ -33,6 +35,8 @@ def command(detector: str, build: str) -> list[str]:
     kind, *arguments = detector.split()
     if kind in END_TO_END:
         return ["tests/cases", "--no-rebuild", "-C", build, *arguments]
+    if kind == "explore":
+        return ["tests/differential/explore", build, *arguments]
     program = f"{build}/{targets(detector)[0]}"
     return ["tests/isolate", program] if kind == "unit" else [program, *arguments]
 
