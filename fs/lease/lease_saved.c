@@ -61,6 +61,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.helper_boot_ns = h->job.timer.arg != NULL ? h->job.timer.due_ns : 0;
     m.job = h->job.mark.job;
     m.may_be_directory = h->may_be_directory;
+    m.was_renewed = h->was_renewed;
     pack_deadline(h, &m);
     auto_renew_fill(h, &holder, &m);
     pack_add(out, &m.base);

@@ -542,6 +542,7 @@ void lease_end(struct lease *h, struct loss_cause why)
     lease_changed(h);
     if (h->table->on_ended != NULL)
         h->table->on_ended(h->table->arg, h);
+    h->was_renewed = h->left && auto_renew_is_active(h);
     auto_renew_stop(h);
     client_lease_free(h->deadline);
     h->deadline = NULL;

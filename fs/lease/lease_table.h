@@ -81,6 +81,9 @@ struct lease {
     /* `left` is only an intention: no result has given the holder that lock or file, so the holder
      * still relies on the lease. */
     bool is_leaving;
+    /* The mount renewed the lease until a lock replaced it.  If the call that requested that lock
+     * still fails, the job has lost a renewed lease. */
+    bool was_renewed;
     /* The lease's file was created without permissions for group and others, as temporary files
      * are. */
     bool is_private;

@@ -12,7 +12,7 @@ bool job_signal_applies(const struct fs *fs, const struct lease *lease)
 {
     return fs->ending == LOSS_SHUTDOWN ||
            stop_plan_applies(fs->options, lease == NULL || auto_renew_is_active(lease) ||
-                                              lease->may_be_directory);
+                                              lease->was_renewed || lease->may_be_directory);
 }
 
 static uint64_t lease_deadline_boot_ns(const struct lease *lease)

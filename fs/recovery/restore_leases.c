@@ -72,6 +72,7 @@ static void restore_one(struct lease_table *t, const struct found_lease *f)
     h->successors = saved_successors_take(m->successor_pids, m->n_successor_pids,
                                           m->successor_starts, &h->n_successors);
     h->may_be_directory = m->may_be_directory;
+    h->was_renewed = m->was_renewed;
     lease_job_restore(h, m);
     if (h->state != LEASE_ENDED)
         auto_renew_restore(h, m);

@@ -142,6 +142,7 @@ foreach name, args : {
   'sim-quick-unlock-beside-lost-lock': ['--seeds', '12711109-12711109', '--jobs', '--gates'],
   'sim-quick-open-before-search': ['--seeds', '12901587-12901587', '--jobs'],
   'sim-quick-open-after-copy': ['--seeds', '46200076-46200076', '--jobs'],
+  'sim-quick-late-lock-on-renewed-lease': ['--seeds', '14000189-14000189', '--jobs'],
   'sim-quick-follower-before-leader': ['--seeds', '13100018-13100018', '--waits'],
   'sim-quick-deadline-during-transfer': ['--seeds', '13301637-13301637', '--waits'],
   'sim-quick-expiry-during-rename': ['--seeds', '13200204-13200204', '--waits'],
