@@ -328,8 +328,10 @@ void program_think(struct sim_job *j)
     struct task *t = j->holder;
     if (!j->mount->kernel.is_down && mount_now_ns(j->mount) > j->mount->awake_ns + MARGIN_NS)
         j->watched_ns = world_now_ns(w);
-    if (j->is_child_astray)
+    if (j->is_child_astray) { /* Neither process is a member, so the mount need not kill it. */
         task_exit(j->child, PROCESS_ENDED_WELL);
+        task_exit(j->cleaner, PROCESS_ENDED_WELL);
+    }
     if (j->holder_state == HOLDER_HAS_LEFT && (world_is_quiet(w) || chance(j, 40)))
         task_exit(t, PROCESS_FAILED);
     if (j->signaled_ns == 0 && chance(j, 40))
