@@ -266,6 +266,10 @@ lease_inode(struct fs *fs, struct inode *directory, const char *path, const Hf__
     /* If the mount knows another path for its own lease, that path is newer than the response. */
     if (own == NULL || strcmp(own->at->path, path) == 0)
         inode_found(&fs->inodes, inode, directory, path);
+    if (hold->mode == LOCK_SHARED && !inode->is_shared) {
+        inode->is_shared = true;
+        inode_changed(inode);
+    }
     inode->is_local = own != NULL || owner_parse(&fs->namer, pack_bytes(hold->owner), &process);
     return inode;
 }

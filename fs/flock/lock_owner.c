@@ -218,21 +218,25 @@ lock_owner_find(const struct handle *h, enum lock_owner_kind kind, uint64_t kern
     return own == NULL || (other != NULL && lock_owner_is_in_use(other)) ? other : own;
 }
 
-/* Return true if the descriptor's lease has ended or its name was removed.  Another mount's lease
- * counts too, because this mount gets no lock on it while it lasts. */
-static bool refers_to_nothing(const struct handle *h)
+/* Return true if the descriptor was opened on a lease that has ended.  Another client's exclusive
+ * lease counts too, because this mount gets no lock on it while it lasts. */
+static bool has_opened_ended_lease(const struct handle *h)
 {
-    const struct lease *lease = handle_lease(h) != NULL ? h->lease : opened_lease(h);
-    if (referent_is_removed(h) || (lease != NULL && !lease->left && lease_is_over(lease)))
-        return true;
-    return lease == NULL && inode_is_lease(h->inode) && h->inode->file_id == 0;
+    const struct lease *lease = opened_lease(h);
+    if (lease != NULL)
+        return !lease->left && lease_is_over(lease);
+    return inode_is_lease(h->inode) && h->inode->file_id == 0 && !h->inode->is_shared;
 }
 
 struct lock_owner *
 lock_owner_find_to_release(const struct handle *h, enum lock_owner_kind kind, uint64_t kernel_owner)
 {
-    return refers_to_nothing(h) ? find_linked(h, kind, kernel_owner)
-                                : lock_owner_find(h, kind, kernel_owner);
+    if (referent_is_removed(h) || (handle_lease(h) != NULL && lease_is_over(h->lease)))
+        return find_linked(h, kind, kernel_owner);
+    struct lock_owner *l = lock_owner_find(h, kind, kernel_owner);
+    bool is_other_file =
+        l != NULL && has_opened_ended_lease(h) && !lock_owner_uses_inode(l, h->inode);
+    return is_other_file ? find_linked(h, kind, kernel_owner) : l;
 }
 
 /* ---- State ---- */

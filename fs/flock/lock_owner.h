@@ -168,7 +168,8 @@ struct lock_owner *
 lock_owner_find(const struct handle *h, enum lock_owner_kind kind, uint64_t kernel_owner);
 
 /* The same for an unlock or a close.  A descriptor of an ended lease or a removed name reaches only
- * the owners that it is linked to, because a later lock of its name is a lock on another file. */
+ * the owners that it is linked to, because a later lock of its name is a lock on another file.  The
+ * descriptors that have opened one existing lease remain descriptors of one file. */
 struct lock_owner *lock_owner_find_to_release(const struct handle *h,
                                               enum lock_owner_kind kind,
                                               uint64_t kernel_owner);

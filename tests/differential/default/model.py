@@ -357,13 +357,16 @@ class Model:
     def fcntl_locks(self, process: Process, d: Description, is_release: bool) -> list[Lock]:
         """Return the process's fcntl locks that a call through the descriptor acts on, starting with its own.
 
-        A lock that has ended belongs only to the descriptors that took it, and a dead descriptor releases no other."""
+        A lock that has ended belongs only to the descriptors that took it, and a dead descriptor releases no other,
+        unless both were opened on one existing lease."""
         granted = [lock for file in self.files for lock in file.granted]
         locks = [lock for lock in (*self.lost, *self.ended, *granted) if lock.op == "setlk" and lock.process is process]
         own = [lock for lock in locks if d in lock.descriptions]
+        others = [lock for lock in locks if lock in granted and lock not in own and lock.is_reached_by(d)]
         if is_release and d.is_dead:
-            return own
-        return own + [lock for lock in locks if lock in granted and lock not in own and lock.is_reached_by(d)]
+            may_share = not (d.is_lost or d.is_void or d.flags & os.O_EXCL)
+            others = [lock for lock in others if may_share and any(e.opened is d.opened for e in lock.descriptions)]
+        return own + others
 
     def requested_lock(self, op: str, process: Process, d: Description, kind: str, *args: str) -> Lock:
         start, length = (0, 0) if op == "flock" else map(int, args[:2])

@@ -84,6 +84,38 @@ def test_descriptor_of_an_ended_lease_or_removed_name_releases_no_later_lock():
             check_all(check, [*itertools.product(ends, [False]), (removed_lock, True)])
 
 
+def test_two_descriptors_of_another_holders_ended_lease_remain_one_file():
+    with racing() as race:
+        a, b = race.hosts()
+        b.open("job", EXCL)
+        first, second = a.open("job"), a.open("job")
+        b.unlink("job")
+        fcntl.lockf(first, TRY)
+        fcntl.lockf(second, fcntl.LOCK_UN)
+        assert rival_result(race, b, "job") == "ok"
+        fcntl.lockf(a.open("job", CREATE), TRY)
+        a.close(second)
+        assert rival_result(race, b, "job") == "EAGAIN"
+
+
+def test_any_descriptor_of_a_shared_lease_releases_the_lock_beside_it():
+    def check(restarts):
+        a, _ = race.hosts()
+        with race.client() as client:
+            client.open_session()
+            assert client.command("acquire", [a.lock_name("job")], f2=1, f7="reader", f9=1, f13=600000)["code"] == "ok"
+            first, second = a.open("job"), a.open("job")
+            if restarts:
+                kill(race.mounts[0])
+            fcntl.lockf(first, fcntl.LOCK_SH)
+            assert len(client.tokens(a.lock_name("job"))) == 2
+            fcntl.lockf(second, fcntl.LOCK_UN)
+            assert len(client.tokens(a.lock_name("job"))) == 1
+
+    with racing() as race:
+        check_all(check, zip((False, True)))
+
+
 def test_descriptor_of_a_removed_name_releases_the_lock_that_it_has_joined():
     with racing() as race:
         a, b = race.hosts()
