@@ -7,7 +7,8 @@
 void quota_log(struct fs *fs, const struct client_result *r)
 {
     char message[QUOTA_MESSAGE_BYTES];
-    if (r->status != 0 || r->result->code != LOCK_LIMIT || r->result->exceeded_limit == 0)
+    if (r->status != 0 || r->result->code != LOCK_LIMIT ||
+        (r->result->exceeded_limit == 0 && r->result->exceeded_user.len == 0))
         return;
     uint64_t now_ns = clock_mono_ns(clock_system());
     if (now_ns < fs->quota_log_due_ns)

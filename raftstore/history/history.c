@@ -2,6 +2,7 @@
 #include "raftstore/history/internal.h"
 
 #include "raftstore/base/log.h"
+#include "raftstore/base/memory.h"
 #include "raftstore/store/wakeup.h"
 
 #include <pthread.h>
@@ -35,6 +36,7 @@ struct history {
     struct wakeup *wakeup; /* NULL once the history is stopping. */
 
     atomic_size_t backlog_bytes; /* The tasks in `todo`. */
+    atomic_size_t queue_bytes_max;
 
     /* Used only by the thread. */
     struct history_db db;
@@ -77,7 +79,7 @@ static int search_must_stop(void *arg)
 {
     struct history *h = arg;
     h->search->n_steps++;
-    return h->search->is_canceled || h->backlog_bytes > QUEUE_BYTES_MAX / 2;
+    return h->search->is_canceled || h->backlog_bytes > h->queue_bytes_max / 2;
 }
 
 static void search_until_stopped(struct history *h, struct history_task *t)
@@ -207,7 +209,7 @@ void history_flush(struct history *h, uint64_t now_ns, bool always)
     if (!always && h->batch.size == 0 && !h->status.is_failing &&
         now_ns < h->flushed_ns + IDLE_FLUSH_NS)
         return;
-    if (h->queued_bytes < QUEUE_BYTES_MAX) {
+    if (h->queued_bytes < h->queue_bytes_max) {
         struct history_task *t = history_task_new(HISTORY_WRITE, NULL);
         t->records = h->batch;
         h->batch = BUF_INIT;
@@ -287,6 +289,7 @@ static void history_free(struct history *h)
 int history_start(uv_loop_t *loop, const struct history_config *config, struct history **ret)
 {
     struct history *h = xcalloc(1, sizeof *h);
+    h->queue_bytes_max = QUEUE_BYTES_MAX;
     h->db.config = *config;
     h->db.config.directory = xstrdup(config->directory);
     h->db.path = xasprintf("%s/history.db", config->directory);
@@ -302,6 +305,11 @@ int history_start(uv_loop_t *loop, const struct history_config *config, struct h
     else
         history_free(h);
     return error;
+}
+
+void history_fit_memory(struct history *h, uint64_t memory_bytes)
+{
+    h->queue_bytes_max = (size_t)memory_scale(QUEUE_BYTES_MAX, memory_bytes);
 }
 
 void history_stop(struct history *h)

@@ -86,6 +86,9 @@ struct history_task {
 /* Start the thread.  This does no I/O.  Return: 0 or a negative errno. */
 int history_start(uv_loop_t *loop, const struct history_config *config, struct history **ret);
 
+/* Shorten the queue of unwritten records for a node with little memory; 0 = unknown. */
+void history_fit_memory(struct history *h, uint64_t memory_bytes);
+
 /* Copy the history of the data directory `from` into a new one that continues its log after `index`.
  * A failure is only logged. */
 void history_inherit(const char *from, const char *to, uint64_t incarnation, uint64_t index);

@@ -66,6 +66,9 @@ struct lock_limits {
  * twice the quota, bounds that step. */
 struct lock_limits lock_limits_default(void);
 
+/* Return the per-user quota on a resource. */
+uint64_t lock_limits_quota(const struct lock_limits *l, enum lock_resource resource);
+
 /* The names of the user and the program that requested a lock.  They are untrusted text for
  * display and never affect a result.  Empty = unknown. */
 struct lock_names {
@@ -245,11 +248,14 @@ struct lock_command {
 /* The limit that refused a command. */
 struct lock_exceeded {
     enum lock_resource resource;
-    /* Value of the exceeded quota; 0 if another kind of limit refused the command. */
+    /* Value of the exceeded quota.  If it is 0 and `user` is empty, another kind of limit refused the
+     * command. */
     uint64_t limit;
     /* The user whose quota was exceeded; empty for a limit shared by all users. Valid until the
      * next lock_step(). */
     struct bytes user;
+    bool
+        by_memory; /* The nodes' memory has lowered the quota.  The leader sets this, not the table. */
 };
 
 /* Whether a successful ACQUIRE issued a fencing token.  This is derived from the table and is not

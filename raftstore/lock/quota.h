@@ -56,6 +56,12 @@ const char *accounts_check(const struct lock_table *t);
  * the limit for one session. */
 uint64_t quota_total(const struct lock_table *t, enum lock_resource resource);
 
+/* Return the total that follows from a quota, for any resource but LOCK_RESOURCE_SESSIONS. */
+uint64_t quota_total_of(const struct lock_limits *l, enum lock_resource resource);
+
+/* Return the quota that each user keeps when other users have filled the table (budget.c). */
+uint64_t quota_reserved(enum lock_resource resource);
+
 /* The room_for_*() functions return false if a quota would be exceeded, and record that quota in
  * t->exceeded.
  *

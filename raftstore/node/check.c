@@ -1,5 +1,6 @@
 #include "raftstore/node/check.h"
 
+#include "raftstore/base/memory.h"
 #include "raftstore/node/node_internal.h"
 #include "raftstore/options/option_check.h"
 #include "raftstore/options/option_reader.h"
@@ -94,6 +95,18 @@ static void check_connections(const struct node_config *c)
                 c->connections_max, needed, (unsigned)limit.rlim_max);
 }
 
+static void check_memory(const struct node_config *c)
+{
+    uint64_t limit_mib = memory_limit_bytes() >> 20;
+    if (limit_mib == 0 || c->memory_mib <= limit_mib)
+        return;
+    option_reader_locate("memory", 0);
+    option_warn(
+        "--memory %llu is more than the %llu MiB that this process may use: lower or remove "
+        "it, or clients can make the node run out of memory",
+        (unsigned long long)c->memory_mib, (unsigned long long)limit_mib);
+}
+
 static void check_telemetry(const struct node_config *c, const struct options_telemetry *t)
 {
     const struct otlp_config otlp = {
@@ -132,5 +145,6 @@ void check_node(const struct node_config *config, const struct options_telemetry
     check_members(config);
     check_data(config);
     check_connections(config);
+    check_memory(config);
     check_telemetry(config, telemetry);
 }

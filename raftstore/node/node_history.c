@@ -14,7 +14,7 @@ uint64_t node_cluster_now_ns(const struct node *n)
 void node_history_start(struct node *n)
 {
     struct history_config config = {n->data, n->incarnation, n->config.history_age_ms,
-                                    n->config.history_mib << 20};
+                                    n->config.history_mib << 20, n->config.memory_mib << 20};
     if (config.age_ms == 0 || config.size_bytes == 0)
         return;
     node_outage_start(n);

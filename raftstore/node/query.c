@@ -545,6 +545,9 @@ respond_body(struct node *n, struct gather *g, const Hf__Query *q, Hf__QueryRepl
                           g->access == NULL ||
                               access_sees_session(g->access, &(struct lock_session_view){0}),
                           reply->status->counts);
+        for (size_t i = 0; i < reply->status->counts->n_quotas; i++)
+            reply->status->counts->quotas[i]->by_memory =
+                replica_quota_is_by_memory(n->replica, (enum lock_resource)i);
         query_members(n, g->arena, reply);
         break;
     case HF__QUERY__WHAT__SHOW:

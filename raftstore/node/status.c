@@ -56,6 +56,9 @@ Hf__Counts *status_counts(struct node *n, struct arena *arena)
     out->limits = limits;
     out->files = c.files;
     out->file_bytes = c.file_bytes;
+    out->table_bytes = lock_table_bytes(replica_table(n->replica));
+    if (replica_budget_bytes(n->replica) != UINT64_MAX)
+        out->table_budget_bytes = replica_budget_bytes(n->replica);
     return out;
 }
 

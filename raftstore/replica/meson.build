@@ -19,6 +19,7 @@ replica_sources = files(
   'replica_member.c',
   'replica_outbox.c',
   'replica_propose.c',
+  'replica_quota.c',
   'replica_read.c',
   'replica_write.c',
   'translate.c',

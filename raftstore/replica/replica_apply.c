@@ -15,6 +15,18 @@ struct apply_job {
     unsigned n;                     /* Number of commands applied so far. */
 };
 
+static void
+respond(struct replica *r, uint64_t request_id, const struct lock_result *result, uint64_t index)
+{
+    struct lock_result explained;
+    if (result->code == LOCK_LIMIT && result->exceeded.user.size > 0) {
+        explained = *result;
+        explained.exceeded.by_memory = replica_quota_is_by_memory(r, result->exceeded.resource);
+        result = &explained;
+    }
+    r->io->command_done(r->io_arg, request_id, REPLICA_OK, result, index);
+}
+
 static void apply_each(void *arg,
                        unsigned position,
                        const struct lock_command *command,
@@ -30,8 +42,7 @@ static void apply_each(void *arg,
     if (f != NULL && command->op == LOCK_OP_TICK)
         r->lead.tick_pending = false;
     if (f != NULL && position < f->n && !f->own[position])
-        r->io->command_done(r->io_arg, f->request_ids[position], REPLICA_OK, &effects->result,
-                            job->index);
+        respond(r, f->request_ids[position], &effects->result, job->index);
     r->io->effects(r->io_arg, job->index, command, effects);
     if (command->op == LOCK_OP_LEVEL && command->level > r->config.level_newest)
         replica_fatal(r,

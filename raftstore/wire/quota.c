@@ -15,7 +15,13 @@ void quota_message(const Hf__Result *result, char out[QUOTA_MESSAGE_BYTES])
         uint8_t c = result->exceeded_user.data[i];
         user[i] = (char)(c >= ' ' && c <= '~' ? c : '?');
     }
-    if (result->exceeded_limit == 0)
+    if (result->exceeded_by_memory)
+        (void)snprintf(out, QUOTA_MESSAGE_BYTES,
+                       "user %s has reached the quota %s=%" PRIu64
+                       ", which the nodes' memory limits; reduce the user's usage, or give the "
+                       "nodes more memory",
+                       user, resource, result->exceeded_limit);
+    else if (result->exceeded_limit == 0 && user[0] == '\0')
         (void)snprintf(out, QUOTA_MESSAGE_BYTES,
                        "a cluster limit was reached, such as the number of waiters, sessions or "
                        "hard links (see holdfast status)");

@@ -180,8 +180,9 @@ static json_t *status_quotas_json(const Hf__Counts *counts)
                                                          text_json(pack_bytes(q->users[j]->user)),
                                                          "used", (json_int_t)q->users[j]->used));
         (void)json_array_append_new(
-            all, json_pack("{sssIsIso}", "name", lock_resource_name(q->resource), "quota",
-                           (json_int_t)q->quota, "total", (json_int_t)q->total, "largest", users));
+            all, json_pack("{sssIsIsbso}", "name", lock_resource_name(q->resource), "quota",
+                           (json_int_t)q->quota, "total", (json_int_t)q->total, "by_memory",
+                           q->by_memory, "largest", users));
     }
     return all;
 }
@@ -189,6 +190,7 @@ static json_t *status_quotas_json(const Hf__Counts *counts)
 /* Print one line for each quota of which a user has used a tenth.  The largest user comes first. */
 static void status_quotas_print(const Hf__Counts *counts)
 {
+    bool by_memory = false;
     for (size_t i = 0; i < counts->n_quotas; i++) {
         const Hf__Quota *q = counts->quotas[i];
         struct buf users = BUF_INIT;
@@ -198,10 +200,18 @@ static void status_quotas_print(const Hf__Counts *counts)
             buf_printf(&users, "%s%" PRIu64 " by ", j > 0 ? ", " : "", q->users[j]->used);
             text_add(&users, pack_bytes(q->users[j]->user));
         }
-        print_wrapped("quota %s: %" PRIu64 " per user; used: %.*s", lock_resource_name(q->resource),
-                      q->quota, (int)users.size, (const char *)users.data);
+        print_wrapped("quota %s: %" PRIu64 " per user%s; used: %.*s",
+                      lock_resource_name(q->resource), q->quota,
+                      q->by_memory ? ", limited by memory" : "", (int)users.size,
+                      (const char *)users.data);
         buf_deinit(&users);
+        by_memory |= q->by_memory;
     }
+    if (by_memory)
+        print_wrapped("memory: the lock table uses %" PRIu64 " of the %" PRIu64
+                      " MiB that the smallest voter allows; "
+                      "to make room, reduce the largest user's usage or give the nodes more memory",
+                      counts->table_bytes >> 20, counts->table_budget_bytes >> 20);
 }
 
 /* Return the status as JSON.  The caller keeps its reference to `problems`. */
@@ -232,6 +242,10 @@ static json_t *status_json(const struct cli *cli, const struct nodes_report *s, 
         json_set_number(o, "files", c->files);
         json_set_number(o, "file_bytes", c->file_bytes);
         json_set_number(o, "last_token", c->last_token);
+        if (c->table_budget_bytes != 0) {
+            json_set_number(o, "table_bytes", c->table_bytes);
+            json_set_number(o, "table_budget_bytes", c->table_budget_bytes);
+        }
         json_set(o, "quotas", status_quotas_json(c));
     }
     json_set(o, "nodes", nodes);
@@ -294,15 +308,18 @@ static void print_standbys(const struct node_report *leader)
 
 static void print_counts(const Hf__Counts *c)
 {
-    char files[80] = "";
+    char files[80] = "", total[40] = "";
+    /* The total is out of reach if memory limits the holds. */
+    if (c->n_quotas == 0 || !c->quotas[LOCK_RESOURCE_HOLDS]->by_memory)
+        (void)snprintf(total, sizeof total, " of at most %" PRIu64, c->holds_max);
     if (c->files > 0)
         (void)snprintf(files, sizeof files, ", files: %" PRIu64 " (%" PRIu64 " bytes)", c->files,
                        c->file_bytes);
-    print_wrapped("locks: %" PRIu64 " (%" PRIu64 " holds of at most %" PRIu64 ", %" PRIu64
+    print_wrapped("locks: %" PRIu64 " (%" PRIu64 " holds%s, %" PRIu64
                   " waiters), sessions: %" PRIu64 " (%" PRIu64 " expired), directories: %" PRIu64
                   "%s, last token: %" PRIu64,
-                  c->locks, c->holds, c->holds_max, c->waiters, c->sessions, c->lapsed,
-                  c->directories, files, c->last_token);
+                  c->locks, c->holds, total, c->waiters, c->sessions, c->lapsed, c->directories,
+                  files, c->last_token);
     status_quotas_print(c);
 }
 
