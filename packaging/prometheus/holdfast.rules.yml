@@ -143,6 +143,16 @@ groups:
           description: At the limit, requests are rejected (ENOSPC, "limit"). Check for locks that are never released.
           runbook_url: docs/alerts.md#holdfastlocktablefull
 
+      # One user is refused at 75% of the budget, so 60% is 80% of that user's quota.
+      - alert: HoldfastMemoryLow
+        expr: max by (cluster) (holdfast_node_table_bytes / holdfast_node_table_budget_bytes) > 0.6
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: the lock table uses {{ $value | humanizePercentage }} of its memory budget"
+          description: Memory limits the quotas, so the largest users are refused first. Find them with "holdfast status", and release their locks or give the nodes more memory.
+          runbook_url: docs/alerts.md#holdfastmemorylow
+
       - alert: HoldfastFilesFull
         expr: |
           holdfast_node_files / ignoring (of) holdfast_node_limit{of="files"} > 0.8

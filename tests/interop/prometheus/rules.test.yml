@@ -268,6 +268,8 @@ tests:
       - {series: 'holdfast_node_holds{cluster="main",instance="a"}', values: "700x9 900x20"}
       - {series: 'holdfast_node_limit{cluster="main",instance="a",of="holds"}', values: "1000x30"}
       - {series: 'holdfast_node_limit{cluster="main",instance="a",of="waiters"}', values: "10x30"}
+      - {series: 'holdfast_node_table_bytes{cluster="main",instance="a"}', values: "550x9 650x20"}
+      - {series: 'holdfast_node_table_budget_bytes{cluster="main",instance="a"}', values: "1000x30"}
       - {series: 'holdfast_node_files{cluster="main",instance="a"}', values: "700x30"}
       - {series: 'holdfast_node_limit{cluster="main",instance="a",of="files"}', values: "1000x30"}
       - {series: 'holdfast_node_file_bytes{cluster="main",instance="a"}', values: "700x9 950x20"}
@@ -294,6 +296,15 @@ tests:
               summary: "main: usage of a lock table limit is at 90%"
               description: At the limit, requests are rejected (ENOSPC, "limit"). Check for locks that are never released.
               runbook_url: docs/alerts.md#holdfastlocktablefull
+      - {eval_time: 8m, alertname: HoldfastMemoryLow}
+      - eval_time: 12m
+        alertname: HoldfastMemoryLow
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main}
+            exp_annotations:
+              summary: "main: the lock table uses 65% of its memory budget"
+              description: Memory limits the quotas, so the largest users are refused first. Find them with "holdfast status", and release their locks or give the nodes more memory.
+              runbook_url: docs/alerts.md#holdfastmemorylow
       - {eval_time: 8m, alertname: HoldfastFilesFull}
       - eval_time: 12m
         alertname: HoldfastFilesFull
