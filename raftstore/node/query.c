@@ -87,6 +87,7 @@ hold_make(struct gather *g, const struct lock_hold_view *v, const struct lock_fi
     h->host = pack_binary(v->host);
     if (v->host.size == 0)
         h->origin_host = pack_binary(v->origin_host);
+    h->quota_user = pack_binary(v->quota_user);
     h->user = pack_binary(v->holder.names.user);
     h->program = pack_binary(holder_program(&v->holder));
     h->is_finished = v->holder.handover == LOCK_HANDOVER_FINISH;
@@ -101,8 +102,8 @@ hold_make(struct gather *g, const struct lock_hold_view *v, const struct lock_fi
     h->lapsed = v->lapsed;
     h->session_bound = v->ttl_ms == 0;
     h->limit = v->limit;
-    g->bytes +=
-        207 + v->owner.size + v->note.size + v->origin_host.size + h->user.len + h->program.len;
+    g->bytes += 211 + v->owner.size + v->note.size + v->origin_host.size + v->quota_user.size +
+                h->user.len + h->program.len;
     return h;
 }
 

@@ -458,4 +458,8 @@ void table_add_holder(struct table *t, const struct holder *h);
 typedef void (*cli_node_fn)(void *arg, const Hf__Node *node);
 int cli_walk(struct cli *cli, const char *prefix, cli_node_fn visit_node, void *arg);
 
+/* Like cli_walk(), but list the whole prefix in pages.  This needs fewer queries, and the right to
+ * read everything below the prefix. */
+int cli_list(struct cli *cli, const char *prefix, cli_node_fn visit_node, void *arg);
+
 #endif

@@ -27,6 +27,7 @@ struct cli_lock_options {
     const char *owner;
     const char *note;
     const char *host; /* break --host: break all holds of this host. */
+    const char *user; /* break --user: break all holds of this user. */
     uint64_t session; /* break --session: end this session. */
     bool yes;         /* break --yes: skip the confirmation prompt. */
 };

@@ -1,5 +1,5 @@
-/* Lists a prefix one directory at a time.  A mount's proxy socket denies prefix listings to
- * unprivileged users, but lets them list the directories that they can read on the mount. */
+/* Lists a prefix, as a whole or one directory at a time.  A mount's proxy socket denies prefix
+ * listings to unprivileged users, but lets them list the directories that they can read. */
 #include "tools/cli/core/cli.h"
 
 #include <errno.h>
@@ -94,5 +94,39 @@ int cli_walk(struct cli *cli, const char *prefix, cli_node_fn visit_node, void *
     if (status == 0 && w.n_closed > 0)
         (void)cli_fail(0, "ls: %u director%s not readable and not listed", w.n_closed,
                        w.n_closed == 1 ? "y is" : "ies are");
+    return status;
+}
+
+struct prefix_listing {
+    cli_node_fn visit;
+    void *arg;
+    char *next; /* Owned: the path after which the next page starts; NULL = no more pages. */
+};
+
+static void on_prefix_page(void *arg, const struct client_reply *reply)
+{
+    struct prefix_listing *l = arg;
+    const Hf__QueryReply *q = reply->query;
+    for (size_t i = 0; i < q->n_nodes; i++)
+        l->visit(l->arg, q->nodes[i]);
+    if (q->more && q->n_nodes > 0)
+        l->next = pack_text(q->nodes[q->n_nodes - 1]->path);
+}
+
+int cli_list(struct cli *cli, const char *prefix, cli_node_fn visit_node, void *arg)
+{
+    struct prefix_listing l = {.visit = visit_node, .arg = arg, .next = xstrdup("")};
+    Hf__Query query = HF__QUERY__INIT;
+    int status = 0;
+    query.what = HF__QUERY__WHAT__LIST_PREFIX;
+    query.path = pack_binary(bytes_str(prefix));
+    query.limit = PAGE;
+    query.brief = true;
+    while (l.next != NULL) {
+        AUTO_FREE char *after = l.next;
+        l.next = NULL;
+        query.after = pack_binary(bytes_str(after));
+        status = cli_query(cli, &query, on_prefix_page, &l);
+    }
     return status;
 }

@@ -140,7 +140,7 @@ const struct command_row commands[] = {
         .name = "break",
         .run = cli_break,
         .group = LOCKS,
-        .arguments = "PATH --token N | --host HOST | --session ID",
+        .arguments = "PATH --token N | --host HOST | --user NAME | --session ID",
         .summary = "forcibly release another client's hold",
         .text =
             "Forcibly release a hold, regardless of its owner.  The fencing token, as printed "
@@ -149,8 +149,9 @@ const struct command_row commands[] = {
             "waiters fail, and its locks are broken, except for leases.\n"
             "With --host, list the holds of a dead host, ask for confirmation, and break each of "
             "them.  HOST is the name that 'ls' shows.  Holds that were taken over HTTP via a "
-            "gateway "
-            "on that host are kept.",
+            "gateway on that host are kept.\n"
+            "With --user, do the same for the holds of one user, such as a service that leaks "
+            "locks.  NAME is a user as 'status' prints it: http/alice or web1:1000.",
         .instead = " steal kill force revoke force-unlock ",
         .options = break_options,
     },
@@ -729,7 +730,7 @@ const struct exit_row command_exits[] = {
     {"65", "backup restore", "The backup is truncated, corrupt or too new."},
     {"66", "backup check", "The file cannot be read."},
     {"66", "backup restore", "The file cannot be read."},
-    {"66", "break", "With --host: the host holds no lock."},
+    {"66", "break", "With --host or --user: the host or user holds no lock."},
     {"66", "show", "The lock has no holders or waiters."},
     {"66", "policy check", "The file cannot be read."},
     {"69", EXIT_OF_ONLINE, "No node is reachable, or the cluster has no leader."},

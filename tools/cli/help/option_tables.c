@@ -184,9 +184,10 @@ const struct option_row release_options[] = {
 const struct option_row break_options[] = {
     {"token", "N", "select the hold by its fencing token"},
     {"host", "HOST", "select all holds of this host", OPTION_TEXT, FIELD(lock.host)},
+    {"user", "NAME", "select all holds of this user", OPTION_TEXT, FIELD(lock.user)},
     {"session", "ID", "end this session, and break its locks", OPTION_NUMBER, FIELD(lock.session),
      1, UINT64_MAX, "expected a positive number"},
-    {"yes", NULL, "with --host: do not ask for confirmation", .set = set_yes},
+    {"yes", NULL, "with --host or --user: do not ask for confirmation", .set = set_yes},
     {0},
 };
 

@@ -1,4 +1,4 @@
-/* `holdfast break --host HOST`: breaks every hold of a dead host.
+/* `holdfast break --host HOST` and `holdfast break --user NAME`: break many holds.
  *
  * Each hold is broken by its fencing token, in a request of its own.  A hold that is granted after
  * the list was shown is therefore safe, and the nodes authorize and audit every break. */
@@ -8,61 +8,216 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-struct host_holds {
-    struct bytes host;
-    json_t *list;     /* For each hold: "path", "token" and "owner", as printed by --json. */
-    struct buf paths; /* The raw path of each hold, NUL-terminated. */
-    struct table table;
-    bool has_session;   /* The host has an unexpired session. */
-    uint64_t n_omitted; /* Holds of any host that the cluster did not list. */
-    size_t n_http;      /* Holds that were acquired through a gateway on the host. */
+#define ROWS_MAX     100u /* Holds that the table shows. */
+#define INFLIGHT_MAX 256u /* Enough to share log entries, and too few to delay other clients. */
+#define HTTP_PREFIX  "http/"
+
+struct selected_hold {
+    char *path; /* Owned. */
+    uint64_t token;
 };
 
-static void reset_timeout(struct cli *cli)
+struct selection {
+    const char *name; /* The host or user. */
+    bool is_user;
+    struct selected_hold *holds;
+    size_t n, n_alloc;
+    json_t *list; /* With --json, for each hold: "path", "token" and "owner"; otherwise NULL. */
+    struct table table;
+    bool has_session;   /* A selected hold belongs to an unexpired session. */
+    uint64_t n_omitted; /* Holds of any host or user that the cluster did not list. */
+    size_t n_skipped;   /* Holds that may or may not belong to the host or user. */
+};
+
+/* ---- Selecting ------------------------------------------------------------------------------- */
+
+enum match { MATCH_NO, MATCH_YES, MATCH_UNCERTAIN };
+
+static enum match match_host(const Hf__Hold *h, const char *host)
 {
-    cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
+    struct wire_origin origin = wire_hold_origin(h);
+    if (!bytes_equal(origin.host, bytes_str(host)))
+        return MATCH_NO;
+    return origin.is_gateway ? MATCH_UNCERTAIN : MATCH_YES;
+}
+
+/* Return true if the hold's owner starts with `prefix` and then `separator`. */
+static bool owner_starts_with(const Hf__Hold *h, struct bytes prefix, char separator)
+{
+    return h->owner.len > prefix.size && h->owner.data[prefix.size] == separator &&
+           bytes_equal(bytes_of(h->owner.data, prefix.size), prefix);
+}
+
+/* Infer the user from a response of an older node, which does not report it. */
+static enum match match_inferred_user(const Hf__Hold *h, const char *user)
+{
+    struct wire_origin origin = wire_hold_origin(h);
+    if (origin.is_gateway && !owner_starts_with(h, bytes_str(HTTP_PREFIX), '/'))
+        return owner_starts_with(h, bytes_str(user), '/') ? MATCH_YES : MATCH_NO;
+    AUTO_FREE char *host = pack_text(pack_binary(origin.host));
+    AUTO_FREE char *name = xasprintf("%s:%u", host, h->uid);
+    if (strcmp(name, user) != 0)
+        return MATCH_NO;
+    /* A lease can pass to the session of another host that renews it, and then shows that host. */
+    bool is_first_host = h->session_bound || h->host.len == 0 ||
+                         owner_starts_with(h, origin.host, h->kind == LOCK_KIND_API ? ':' : '/');
+    return is_first_host ? MATCH_YES : MATCH_UNCERTAIN;
+}
+
+static enum match match_user(const Hf__Hold *h, const char *user)
+{
+    if (h->quota_user.len == 0)
+        return match_inferred_user(h, user);
+    return bytes_equal(pack_bytes(h->quota_user), bytes_str(user)) ? MATCH_YES : MATCH_NO;
+}
+
+static void add_hold(struct selection *s, const Hf__Node *node, const Hf__Hold *h)
+{
+    char since[32];
+    uint64_t token = WIRE_SHOWN_TOKEN(h);
+    s->has_session |= h->session_bound && !h->lapsed;
+    ARRAY_RESERVE(s->holds, s->n, s->n_alloc);
+    s->holds[s->n++] = (struct selected_hold){pack_text(node->path), token};
+    if (s->list != NULL)
+        (void)json_array_append_new(s->list, json_pack("{s:o, s:I, s:o}", "path",
+                                                       text_json(pack_bytes(node->path)), "token",
+                                                       (json_int_t)token, "owner",
+                                                       text_json(pack_bytes(h->owner))));
+    if (s->n > ROWS_MAX)
+        return;
+    table_add(&s->table, pack_bytes(node->path));
+    table_addf(&s->table, "%llu", (unsigned long long)token);
+    table_add(&s->table, bytes_str(text_of_wall(h->since_wall_ms, since)));
+    table_add(&s->table, pack_bytes(h->owner));
 }
 
 static void add_holds(void *arg, const Hf__Node *node)
 {
-    struct host_holds *all = arg;
+    struct selection *s = arg;
     if (node->holds_total > node->n_holds)
-        all->n_omitted += node->holds_total - node->n_holds;
+        s->n_omitted += node->holds_total - node->n_holds;
     for (size_t i = 0; i < node->n_holds; i++) {
         const Hf__Hold *h = node->holds[i];
-        char since[32];
-        struct wire_origin origin = wire_hold_origin(h);
-        if (!bytes_equal(origin.host, all->host))
-            continue;
-        if (origin.is_gateway) {
-            all->n_http++;
-            continue;
-        }
-        all->has_session |= h->session_bound && !h->lapsed;
-        buf_add(&all->paths, node->path.data, node->path.len);
-        buf_add(&all->paths, "", 1);
-        (void)json_array_append_new(all->list, json_pack("{s:o, s:I, s:o}", "path",
-                                                         text_json(pack_bytes(node->path)), "token",
-                                                         (json_int_t)WIRE_SHOWN_TOKEN(h), "owner",
-                                                         text_json(pack_bytes(h->owner))));
-        table_add(&all->table, pack_bytes(node->path));
-        table_addf(&all->table, "%llu", (unsigned long long)WIRE_SHOWN_TOKEN(h));
-        table_add(&all->table, bytes_str(text_of_wall(h->since_wall_ms, since)));
-        table_add(&all->table, pack_bytes(h->owner));
+        enum match match = s->is_user ? match_user(h, s->name) : match_host(h, s->name);
+        s->n_skipped += match == MATCH_UNCERTAIN;
+        if (match == MATCH_YES)
+            add_hold(s, node, h);
     }
 }
 
-static int confirm(const struct host_holds *all, const char *host)
+static int select_holds(struct cli *cli, struct selection *s)
+{
+    RETURN_IF_FAILED(cli_connect(cli, false));
+    int status = cli_list(cli, "", add_holds, s);
+    if (status == -EACCES)
+        status = cli_walk(cli, "", add_holds, s);
+    if (status != 0)
+        return cli_fail_status(cli, status, "break", NULL);
+    if (s->n_omitted > 0)
+        (void)cli_fail(0,
+                       "break: %llu holds were not examined, because the cluster lists only the "
+                       "first 1024 holds of a lock",
+                       (unsigned long long)s->n_omitted);
+    if (s->n_skipped > 0 && s->is_user)
+        (void)cli_fail(0,
+                       "break: skipping %zu lease%s that may belong to '%s', because the cluster "
+                       "does not report the user; upgrade the nodes, or use 'holdfast break PATH "
+                       "--token TOKEN'",
+                       s->n_skipped, s->n_skipped == 1 ? "" : "s", s->name);
+    else if (s->n_skipped > 0)
+        (void)cli_fail(0,
+                       "break: skipping %zu hold%s via the gateway on '%s', because HTTP clients "
+                       "may run on other hosts; use 'holdfast break PATH --token TOKEN'",
+                       s->n_skipped, s->n_skipped == 1 ? "" : "s", s->name);
+    if (s->n > 0)
+        return EXIT_DONE;
+    return cli_fail(EXIT_NOTHING, "break: the %s '%s' holds no lock; %s",
+                    s->is_user ? "user" : "host", s->name,
+                    s->is_user ? "'holdfast status' shows the users that hold the most"
+                               : "'holdfast ls' shows the host names");
+}
+
+/* ---- Breaking -------------------------------------------------------------------------------- */
+
+struct breaking {
+    size_t n_inflight;
+    size_t n_done;
+    bool has_response;
+    bool has_failed;
+    struct cli_result failure; /* The first one. */
+};
+
+/* A hold that has ended since it was listed is not an error. */
+static void on_broken(void *arg, const struct client_result *r)
+{
+    struct breaking *b = arg;
+    b->n_inflight--;
+    b->has_response = true;
+    if (r->status == 0 && (r->result->code == LOCK_OK || r->result->code == LOCK_NOT_HELD ||
+                           r->result->code == LOCK_NOT_OWNER)) {
+        b->n_done++;
+    } else if (!b->has_failed) {
+        b->has_failed = true;
+        cli_result_set(&b->failure, r);
+    }
+}
+
+static void send_break(struct cli *cli, const struct selected_hold *hold, struct breaking *b)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    ProtobufCBinaryData path = pack_binary(bytes_str(hold->path));
+    command.op = LOCK_OP_BREAK;
+    cli_set_names(&command, "");
+    command.token = hold->token;
+    command.paths = &path;
+    command.n_paths = 1;
+    b->n_inflight++;
+    int rv = client_command(cli->client, &command, cli->timeout_ms, on_broken, b, NULL);
+    if (rv < 0)
+        on_broken(b, &(struct client_result){.status = rv, .text = ""});
+}
+
+static int report_failure(struct cli *cli, const struct selection *s, const struct breaking *b)
+{
+    const struct cli_result *r = &b->failure;
+    if (!b->has_failed)
+        return cli_fail_status(cli, cli->interrupted ? -EINTR : -ETIMEDOUT, "break", "");
+    if (r->status != 0)
+        return cli_fail_status(cli, r->status == -EPERM ? -EACCES : r->status, "break", r->text);
+    return cli_fail_code(r, "break", s->name);
+}
+
+static int break_all(struct cli *cli, const struct selection *s)
+{
+    struct breaking b = {0};
+    size_t n_sent = 0;
+    RETURN_IF_FAILED(cli_connect(cli, true));
+    do {
+        /* The first request goes alone, so that an unauthorized caller sends only one. */
+        while (n_sent < s->n && !b.has_failed && b.n_inflight < (b.n_done > 0 ? INFLIGHT_MAX : 1))
+            send_break(cli, &s->holds[n_sent++], &b);
+        b.has_response = false;
+    } while (b.n_inflight > 0 && cli_run(cli, &b.has_response));
+    if (b.n_done == s->n)
+        return EXIT_DONE;
+    int code = report_failure(cli, s, &b);
+    cli_disconnect(cli); /* Ends the requests in flight, whose callbacks refer to `b`. */
+    return cli_fail(code, "break: stopped after %zu of %zu holds; retry to break the rest",
+                    b.n_done, s->n);
+}
+
+/* ---- The command ----------------------------------------------------------------------------- */
+
+static int confirm(const struct selection *s)
 {
     char answer[16] = "";
-    size_t n = json_array_size(all->list);
     (void)fflush(stdout);
-    if (all->has_session)
-        (void)fprintf(stderr, "%s has an open session, so it may still be running.\n", host);
+    if (s->has_session)
+        (void)fprintf(stderr, "%s has an open session, so it may still be running.\n", s->name);
     (void)fprintf(stderr,
                   "A broken lock is free at once, even if its holder still runs.\n"
                   "To break %zu hold%s of %s, type 'yes': ",
-                  n, n == 1 ? "" : "s", host);
+                  s->n, s->n == 1 ? "" : "s", s->name);
     if (fgets(answer, sizeof answer, stdin) == NULL)
         (void)fprintf(stderr, "\n");
     answer[strcspn(answer, "\r\n")] = '\0';
@@ -72,88 +227,55 @@ static int confirm(const struct host_holds *all, const char *host)
                                   "confirm with --yes");
 }
 
-/* Break one hold.  A hold that has ended since it was listed is not an error. */
-static int break_hold(struct cli *cli, const char *path, uint64_t token)
+static int list_and_break(struct cli *cli, bool is_confirmed, struct selection *s)
 {
-    Hf__Command command = HF__COMMAND__INIT;
-    ProtobufCBinaryData bytes = pack_binary(bytes_str(path));
-    struct cli_result r;
-    command.op = LOCK_OP_BREAK;
-    cli_set_names(&command, "");
-    command.token = token;
-    command.paths = &bytes;
-    command.n_paths = 1;
-    reset_timeout(cli);
-    cli_command(cli, &command, &r);
-    if (r.status == -EPERM)
-        return cli_fail(EXIT_NOT_ALLOWED, "break: not authorized: %s", r.text);
-    if (r.status != 0)
-        return cli_fail_status(cli, r.status, "break", "");
-    if (r.code == LOCK_OK || r.code == LOCK_NOT_HELD || r.code == LOCK_NOT_OWNER)
-        return EXIT_DONE;
-    return cli_fail_code(&r, "break", path);
-}
-
-static int break_all(struct cli *cli, const struct host_holds *all)
-{
-    const char *path = (const char *)all->paths.data;
-    size_t n = json_array_size(all->list);
-    for (size_t i = 0; i < n; i++, path += strlen(path) + 1) {
-        const json_t *token = json_object_get(json_array_get(all->list, i), "token");
-        int code = break_hold(cli, path, (uint64_t)json_integer_value(token));
-        if (code != EXIT_DONE)
-            return cli_fail(code, "break: stopped after %zu of %zu holds; retry to break the rest",
-                            i, n);
-    }
-    return EXIT_DONE;
-}
-
-static int
-list_and_break(struct cli *cli, const struct cli_lock_options *opt, struct host_holds *all)
-{
-    int status = cli_walk(cli, "", add_holds, all);
-    if (status != 0)
-        return cli_fail_status(cli, status, "break", NULL);
-    if (all->n_omitted > 0)
-        (void)cli_fail(0,
-                       "break: %llu holds were not examined, because the cluster lists only the "
-                       "first 1024 holds of a lock",
-                       (unsigned long long)all->n_omitted);
-    if (all->n_http > 0)
-        (void)cli_fail(0,
-                       "break: skipping %zu hold%s via the gateway on '%s', because HTTP clients "
-                       "may run on other hosts; use 'holdfast break PATH --token TOKEN'",
-                       all->n_http, all->n_http == 1 ? "" : "s", opt->host);
-    if (json_array_size(all->list) == 0)
-        return cli_fail(EXIT_NOTHING,
-                        "break: the host '%s' holds no lock; 'holdfast ls' shows the host names",
-                        opt->host);
+    RETURN_IF_FAILED(select_holds(cli, s));
+    /* The session opens after the prompt, during which it would expire. */
+    cli_disconnect(cli);
     if (!cli->json)
-        table_print(&all->table);
-    if (!opt->yes)
-        RETURN_IF_FAILED(confirm(all, opt->host));
-    RETURN_IF_FAILED(break_all(cli, all));
-    if (cli->json)
-        return print_json(json_pack("{s:O}", "holds", all->list));
-    return EXIT_DONE;
+        table_print(&s->table);
+    if (!cli->json && s->n > ROWS_MAX)
+        (void)printf("and %zu more, %zu holds in all\n", s->n - ROWS_MAX, s->n);
+    if (!is_confirmed)
+        RETURN_IF_FAILED(confirm(s));
+    RETURN_IF_FAILED(break_all(cli, s));
+    return cli->json ? print_json(json_pack("{s:O}", "holds", s->list)) : EXIT_DONE;
 }
 
-int cli_break_host(struct cli *cli, const struct cli_lock_options *opt)
+static int check_user(const char *name)
+{
+    const char *colon = strrchr(name, ':');
+    uint64_t uid;
+    if (strncmp(name, HTTP_PREFIX, strlen(HTTP_PREFIX)) == 0 && name[strlen(HTTP_PREFIX)] != '\0')
+        return EXIT_DONE;
+    if (colon != NULL && colon != name && text_number(colon + 1, &uid) == 0)
+        return EXIT_DONE;
+    bool is_login = name[0] != '\0' && strpbrk(name, ":/") == NULL;
+    return cli_fail(EXIT_USAGE,
+                    "break: '%s' is not a user as 'holdfast status' prints it; use http/%s for a "
+                    "gateway's user, or a host and a numeric user ID, such as web1:1000",
+                    name, is_login ? name : "NAME");
+}
+
+int cli_break_many(struct cli *cli, const struct cli_lock_options *opt)
 {
     static const char *const heading[] = {"PATH", "TOKEN", "SINCE", "OWNER"};
-    if (opt->host[0] == '\0')
+    struct selection s = {.is_user = opt->user != NULL};
+    s.name = s.is_user ? opt->user : opt->host;
+    if (s.is_user)
+        RETURN_IF_FAILED(check_user(s.name));
+    if (s.name[0] == '\0')
         return cli_fail(EXIT_USAGE, "break: --host needs a host name");
     if (cli->json && !opt->yes)
-        return cli_fail(EXIT_USAGE,
-                        "break: --host with --json cannot ask first, so it needs --yes");
-    int code = cli_connect(cli, true);
-    if (code != EXIT_DONE)
-        return code;
-    struct host_holds all = {.host = bytes_str(opt->host), .list = json_array(), .paths = BUF_INIT};
-    table_init(&all.table, 4, heading);
-    code = list_and_break(cli, opt, &all);
-    table_deinit(&all.table);
-    buf_deinit(&all.paths);
-    json_decref(all.list);
+        return cli_fail(EXIT_USAGE, "break: %s with --json cannot ask first, so it needs --yes",
+                        s.is_user ? "--user" : "--host");
+    s.list = cli->json ? json_array() : NULL;
+    table_init(&s.table, 4, heading);
+    int code = list_and_break(cli, opt->yes, &s);
+    table_deinit(&s.table);
+    for (size_t i = 0; i < s.n; i++)
+        free(s.holds[i].path);
+    free(s.holds);
+    json_decref(s.list);
     return code;
 }

@@ -452,12 +452,14 @@ int cli_break(struct cli *cli, const struct cli_options *options, int n, char **
     struct cli_result r;
     AUTO(targets_deinit) struct targets t = {0};
     cli->uses_reserve = true;
-    if ((opt->host != NULL) + (opt->session != 0) + (n != 0 || opt->token != 0) > 1)
-        return cli_fail(EXIT_USAGE, "break takes either --host, --session, or a path and --token");
+    int n_many = (opt->host != NULL) + (opt->user != NULL);
+    if (n_many + (opt->session != 0) + (n != 0 || opt->token != 0) > 1)
+        return cli_fail(EXIT_USAGE,
+                        "break takes either --host, --user, --session, or a path and --token");
     if (opt->session != 0)
         return break_session(cli, opt->session);
-    if (opt->host != NULL)
-        return cli_break_host(cli, opt);
+    if (n_many > 0)
+        return cli_break_many(cli, opt);
     if (n != 1)
         return cli_fail(EXIT_USAGE, "break takes one path");
     if (opt->token == 0)

@@ -10,7 +10,7 @@ int cli_acquire(struct cli *cli, const struct cli_options *options, int n, char 
 int cli_renew(struct cli *cli, const struct cli_options *options, int n, char **words);
 int cli_release(struct cli *cli, const struct cli_options *options, int n, char **words);
 int cli_break(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_break_host(struct cli *cli, const struct cli_lock_options *opt);
+int cli_break_many(struct cli *cli, const struct cli_lock_options *opt);
 int cli_history(struct cli *cli, const struct cli_options *options, int n, char **words);
 int cli_events(struct cli *cli, const struct cli_options *options, int n, char **words);
 
