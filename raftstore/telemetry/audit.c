@@ -10,12 +10,18 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #define GATHER_NS (5 * NS_PER_MS) /* How long the writer waits to batch lines. */
 #define CLOSE_NS  (2 * NS_PER_S)
 /* Bytes at the end of the audit file that are searched for the last recorded Raft log position. */
 #define TAIL_BYTES ((size_t)65536)
+/* Bounds of the space that the audit log leaves free; see reserve_bytes(). */
+#define RESERVE_BYTES_MIN (UINT64_C(512) << 20)
+#define RESERVE_BYTES_MAX (UINT64_C(2) << 30)
 
 struct audit {
     char *file;      /* Path of the audit file; owned; NULL = standard error. */
@@ -152,9 +158,42 @@ static uint64_t count_lines(const uint8_t *data, size_t size)
     return n;
 }
 
+/* Return the space to leave free on a file system, for a node's Raft log and snapshots.  A program
+ * cannot know which nodes share its disk, so the reserve applies to every disk.  It exceeds that
+ * of the history (history/retention.c) at every size, so that audit lines are dropped first. */
+static uint64_t reserve_bytes(uint64_t disk_bytes)
+{
+    uint64_t bytes = MIN(MAX(disk_bytes / 8, RESERVE_BYTES_MIN), RESERVE_BYTES_MAX);
+    return MIN(bytes, disk_bytes / 5 * 4);
+}
+
+/* Return true if `size` more bytes leave the reserve free, or if the audit log is not on a disk. */
+static bool has_room(const struct audit *a, size_t size)
+{
+    struct stat st;
+    struct statvfs fs;
+    if (fstat(a->fd, &st) < 0 || !S_ISREG(st.st_mode) || fstatvfs(a->fd, &fs) < 0 ||
+        fs.f_blocks == 0)
+        return true;
+    uint64_t reserve = reserve_bytes((uint64_t)fs.f_blocks * fs.f_frsize);
+    if ((uint64_t)fs.f_bavail * fs.f_frsize >= reserve + size)
+        return true;
+    if (!a->write_bad)
+        LOG_ERROR("cannot write the audit log; lines are lost",
+                  "file=%s why=\"the last %llu MiB of the disk are reserved for the nodes' data; "
+                  "free some space, or move the audit log\"",
+                  log_quote(bytes_str(a->file != NULL ? a->file : "-")),
+                  (unsigned long long)reserve >> 20);
+    return false;
+}
+
 /* Write the lines in `b`, and return how many were written completely. */
 static uint64_t write_lines(struct audit *a, const struct buf *b)
 {
+    if (!has_room(a, b->size)) {
+        a->write_bad = true;
+        return 0;
+    }
     if (a->torn && put(a->fd, (const uint8_t *)"\n", 1) == 1)
         a->torn = false;
     size_t done = a->torn ? 0 : put(a->fd, b->data, b->size);

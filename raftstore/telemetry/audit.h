@@ -6,8 +6,8 @@
  * pair. They are appended to a file or written to standard error.
  *
  * The caller never blocks: a line enters a bounded queue and is written a few milliseconds later.
- * Lines that do not fit or cannot be written are counted, and the count is recorded as soon as
- * possible:
+ * Lines are dropped if they do not fit into the queue, cannot be written, or would use the disk
+ * space that is reserved for a node's data.  Their count is recorded as soon as possible:
  *
  *     ts=... event=dropped dropped=3
  *
@@ -68,7 +68,7 @@ void audit_u64(struct buf *line, const char *key, uint64_t value);
 
 struct audit_counts {
     uint64_t lines;   /* Lines written. */
-    uint64_t dropped; /* Lines lost to a full queue or a write error. */
+    uint64_t dropped; /* Lines lost to a full queue, a write error or the disk's reserve. */
 };
 struct audit_counts audit_counts(struct audit *a); /* Returns zeros for NULL. */
 

@@ -15,15 +15,28 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 static char directory[64];
 static char file[128];
 
+/* The disk that the audit log sees, in place of the host's. */
+static _Atomic uint64_t disk_mib, free_mib;
+
+int fstatvfs(int fd, struct statvfs *ret)
+{
+    (void)fd;
+    *ret = (struct statvfs){.f_frsize = 1 << 20, .f_blocks = disk_mib, .f_bavail = free_mib};
+    return 0;
+}
+
 static int setup(void **state)
 {
     (void)state;
+    disk_mib = free_mib = 1000;
     (void)snprintf(directory, sizeof directory, "/tmp/test-audit-XXXXXX");
     if (mkdtemp(directory) == NULL)
         return -1;
@@ -269,6 +282,29 @@ static void test_full_disk_causes_reported_drops(void **state)
     audit_close(a);
 }
 
+static void test_lines_are_dropped_before_they_use_the_reserve(void **state)
+{
+    (void)state;
+    static const struct {
+        uint64_t disk_mib, reserve_mib;
+    } disks[] = {{40, 32}, {2048, 512}, {10240, 1280}, {1000000, 2048}};
+    for (size_t i = 0; i < sizeof disks / sizeof disks[0]; i++) {
+        (void)unlink(file);
+        struct audit *a = open_it(NULL);
+        disk_mib = disks[i].disk_mib;
+        free_mib = disks[i].reserve_mib;
+        grant(a, "early", 0, 0);
+        while (audit_counts(a).dropped + audit_counts(a).lines == 0)
+            (void)poll(NULL, 0, 1);
+        assert_string_equal(content(file), "");
+        free_mib++;
+        grant(a, "late", 0, 0);
+        audit_close(a);
+        assert_non_null(strstr(content(file), "path=late"));
+        assert_non_null(strstr(content(file), "event=dropped dropped=1\n"));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -278,6 +314,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_blocked_reader_causes_reported_drops, setup, teardown),
         cmocka_unit_test(test_full_disk_causes_reported_drops),
+        cmocka_unit_test_setup_teardown(test_lines_are_dropped_before_they_use_the_reserve, setup,
+                                        teardown),
     };
     (void)setenv("TZ", "UTC", 1);
     return cmocka_run_group_tests(tests, NULL, NULL);
