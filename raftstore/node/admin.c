@@ -3,7 +3,10 @@
  * A SNAPSHOT request first runs a linearizable read, so that the state is current. The snapshot
  * thread (store/snapshot_shadow.h) then writes its copy of the lock table to a file in the data
  * directory. The worker pool reads each chunk after the client has consumed the previous one, and
- * the file is deleted at the end. Only one export runs at a time. */
+ * the file is deleted at the end. Only one export runs at a time.
+ *
+ * Writing a large table can outlast the client's timeout, which restarts with each chunk. The node
+ * therefore sends empty chunks for as long as the snapshot thread is working. */
 #include "raftstore/node/node_internal.h"
 #include "raftstore/node/node_trust.h"
 
@@ -57,9 +60,24 @@ void admin_compacted(struct node *n, uint64_t index)
     n->n_compacts = 0;
 }
 
+/* Send an empty chunk if the snapshot thread has run since the last call. */
+static void export_report_progress(struct node *n)
+{
+    struct node_export *e = &n->export;
+    Hf__SnapshotChunk empty = HF__SNAPSHOT_CHUNK__INIT;
+    if (!e->active || !e->writing)
+        return;
+    uint64_t cpu_ns = shadow_cpu_ns(n->shadow);
+    /* If the client is gone, the first chunk with data ends the export. */
+    if (cpu_ns != e->shadow_cpu_ns)
+        (void)listener_chunk(n->listener, e->request_id, &empty);
+    e->shadow_cpu_ns = cpu_ns;
+}
+
 void admin_sweep(struct node *n)
 {
     struct replica_view v = replica_view(n->replica);
+    export_report_progress(n);
     if (n->n_compacts > 0 && v.snapshot_index == v.applied_index)
         admin_compacted(n, v.snapshot_index); /* The latest snapshot is already current. */
     while (n->n_compacts > 0 &&
@@ -227,6 +245,8 @@ void admin_chunk_taken(void *arg, uint64_t request_id, bool gone)
     struct node_export *e = &n->export;
     if (!e->active || e->request_id != request_id)
         return;
+    if (e->writing || e->reading)
+        return; /* The chunk was an empty one. */
     if (gone)
         export_end(n); /* Safe: no job runs while the export waits for the client. */
     else

@@ -89,6 +89,7 @@ struct node_export {
     uint8_t *chunk; /* Owned. */
     ssize_t chunk_size;
     uv_work_t job;
+    uint64_t shadow_cpu_ns; /* shadow_cpu_ns() at the last report of progress. */
 };
 
 /* An event on a peer connection, queued for delivery to the replica later, because the replica is

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "raftstore/base/buf.h"
+#include "raftstore/base/clock.h"
 #include "raftstore/replica/apply.h"
 #include "raftstore/store/snapshot_file_internal.h"
 #include "raftstore/store/store_sql.h"
@@ -392,6 +393,15 @@ void shadow_load(struct shadow *s, const char *snapshot_path)
 uint64_t shadow_backlog_bytes(const struct shadow *s)
 {
     return atomic_load(&s->backlog_bytes);
+}
+
+uint64_t shadow_cpu_ns(const struct shadow *s)
+{
+    clockid_t clock;
+    struct timespec used;
+    if (pthread_getcpuclockid(s->thread, &clock) != 0 || clock_gettime(clock, &used) < 0)
+        return 0;
+    return (uint64_t)used.tv_sec * NS_PER_S + (uint64_t)used.tv_nsec;
 }
 
 static void join_thread(struct shadow *s)

@@ -65,6 +65,9 @@ void shadow_load(struct shadow *s, const char *snapshot_path);
  * stored log must not cause backpressure. */
 uint64_t shadow_backlog_bytes(const struct shadow *s);
 
+/* Return the CPU time that the thread has used, which stays constant while it is blocked. */
+uint64_t shadow_cpu_ns(const struct shadow *s);
+
 /* Stop the thread, cancel any snapshot in progress and free the shadow. NULL is accepted. */
 void shadow_stop(struct shadow *s);
 

@@ -1,5 +1,6 @@
 /* `holdfast snapshot save`: atomically writes the cluster's state to a SQLite database. */
 #include "tools/cli/admin/admin.h"
+#include "tools/cli/core/wait.h"
 
 #include "raftstore/base/durable_file.h"
 
@@ -84,6 +85,7 @@ int snapshot_save(struct cli *cli, const char *what, const char *file, bool prin
     if (s.fd < 0)
         return cli_fail(EXIT_CANT_WRITE, "%s: %s", temporary, strerror(errno));
     admin.what = HF__ADMIN__WHAT__SNAPSHOT;
+    cli_restart_timeout(cli); /* The client library allows each chunk the time that is left. */
     int status = cli_admin(cli, &admin, on_chunk, &s, text, sizeof text);
     if (status != 0) {
         (void)close(s.fd);

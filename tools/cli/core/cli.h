@@ -287,7 +287,7 @@ bool cli_settle(struct cli *cli);
 /* Callback of cli_query() and cli_admin(), which send a request and wait for the response.  The
  * callback is optional, and `reply` is valid only during the call.  Both functions return
  * client_reply.status, or -EINTR if interrupted.  cli_admin() stores the cluster's error message in
- * `text` unless that is NULL. */
+ * `text` unless that is NULL.  Each page of a listing restarts --timeout. */
 typedef void (*cli_reply_fn)(void *arg, const struct client_reply *reply);
 int cli_query(struct cli *cli, const Hf__Query *query, cli_reply_fn fn, void *arg);
 int cli_admin(struct cli *cli,

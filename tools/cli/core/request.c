@@ -212,7 +212,12 @@ int cli_query(struct cli *cli, const Hf__Query *query, cli_reply_fn fn, void *ar
         return rc;
     }
     (void)cli_run(cli, &call->done);
-    return finish_call(cli, call, cli->query_text, sizeof cli->query_text);
+    int status = finish_call(cli, call, cli->query_text, sizeof cli->query_text);
+    /* A listing can have any number of pages, so --timeout applies to each one. */
+    if (status == 0 &&
+        (query->what == HF__QUERY__WHAT__LIST || query->what == HF__QUERY__WHAT__LIST_PREFIX))
+        cli_restart_timeout(cli);
+    return status;
 }
 
 int cli_admin(struct cli *cli,

@@ -493,7 +493,7 @@ static void test_snapshot_is_downloaded_in_chunks(void **state)
     for (;;) {
         assert_int_equal(f->body_case, HF__NODE_FRAME__BODY_CHUNK);
         assert_int_equal(f->chunk->offset, offset);
-        if (offset == 0)
+        if (offset == 0 && f->chunk->data.len > 0) /* Empty chunks report progress. */
             assert_memory_equal(f->chunk->data.data, "SQLite format 3", 16);
         offset += f->chunk->data.len;
         if (f->chunk->last)
