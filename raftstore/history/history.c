@@ -19,6 +19,8 @@
 STAILQ_HEAD(history_tasks, history_task);
 
 struct history {
+    size_t queue_bytes_max; /* Constant. */
+
     /* Used only by the event loop. */
     struct buf batch;
     struct history_position after, last; /* The range of `batch`. */
@@ -36,7 +38,6 @@ struct history {
     struct wakeup *wakeup; /* NULL once the history is stopping. */
 
     atomic_size_t backlog_bytes; /* The tasks in `todo`. */
-    atomic_size_t queue_bytes_max;
 
     /* Used only by the thread. */
     struct history_db db;
@@ -289,7 +290,7 @@ static void history_free(struct history *h)
 int history_start(uv_loop_t *loop, const struct history_config *config, struct history **ret)
 {
     struct history *h = xcalloc(1, sizeof *h);
-    h->queue_bytes_max = QUEUE_BYTES_MAX;
+    h->queue_bytes_max = (size_t)memory_scale(QUEUE_BYTES_MAX, config->memory_bytes);
     h->db.config = *config;
     h->db.config.directory = xstrdup(config->directory);
     h->db.path = xasprintf("%s/history.db", config->directory);
@@ -305,11 +306,6 @@ int history_start(uv_loop_t *loop, const struct history_config *config, struct h
     else
         history_free(h);
     return error;
-}
-
-void history_fit_memory(struct history *h, uint64_t memory_bytes)
-{
-    h->queue_bytes_max = (size_t)memory_scale(QUEUE_BYTES_MAX, memory_bytes);
 }
 
 void history_stop(struct history *h)

@@ -33,6 +33,7 @@ struct history_config {
     uint64_t incarnation; /* A file from another data directory is discarded. */
     uint64_t age_ms;
     uint64_t size_bytes;
+    uint64_t memory_bytes; /* The node's memory, which can shorten the queue; 0 = unknown. */
 };
 
 /* The latest runs of one job.  Times are wall-clock times; 0 = never. */
@@ -85,9 +86,6 @@ struct history_task {
 
 /* Start the thread.  This does no I/O.  Return: 0 or a negative errno. */
 int history_start(uv_loop_t *loop, const struct history_config *config, struct history **ret);
-
-/* Shorten the queue of unwritten records for a node with little memory; 0 = unknown. */
-void history_fit_memory(struct history *h, uint64_t memory_bytes);
 
 /* Copy the history of the data directory `from` into a new one that continues its log after `index`.
  * A failure is only logged. */
