@@ -10,8 +10,20 @@
  * `granted` with the same token on a resume.  The session's own subscriber receives only
  * `ended`, when the session ends.  Lapsed holds and ghosts count toward the quotas.  A session
  * does not stay lapsed with a hold inside an ended lock directory, because that release removes
- * files. */
+ * files.
+ *
+ * A session whose names are never used again would stay forever, so the leader closes it once it is
+ * stale (replica/replica_lapsed.c).  No result depends on that rule, so a version can change it. */
+#include "raftstore/lock/lapsed.h"
+
 #include "raftstore/lock/layer_grant.h"
+
+/* A lapsed session is stale after this time, or sooner if it takes up a scarce quota. */
+#define STALE_MS UINT64_C(86400000)
+/* A mount resumes its session after a partition, so that session is never stale before this time. */
+#define STALE_MOUNT_MS_MIN UINT64_C(60000)
+/* Sessions and holds that one search visits.  It also bounds the holds that the closes release. */
+#define SEARCH_STEPS_MAX 16384u
 
 static const struct claim any_hold = {.end = LOCK_RANGE_END, .exclusive = true};
 
@@ -218,4 +230,58 @@ bool lapsed_evict(struct lock_table *t, const struct lock_command *c)
         any = true;
     }
     return any;
+}
+
+/* ---- Stale sessions ---- */
+
+/* One user can fill half of a total, which must not cost other users their lapsed sessions. */
+static bool table_is_crowded(const struct lock_table *t)
+{
+    return t->n_holds + t->n_reserved >= quota_total(t, LOCK_RESOURCE_HOLDS) / 4 * 3 ||
+           t->n_directories >= quota_total(t, LOCK_RESOURCE_DIRECTORIES) / 4 * 3 ||
+           t->n_sessions >= quota_total(t, LOCK_RESOURCE_SESSIONS) / 4 * 3;
+}
+
+static bool account_is_crowded(const struct lock_table *t, const struct account *a)
+{
+    return a != NULL && (a->used[LOCK_RESOURCE_HOLDS] * 2 >= t->limits.holds_max ||
+                         a->used[LOCK_RESOURCE_DIRECTORIES] * 2 >= t->limits.directories_max);
+}
+
+static bool session_is_stale(const struct lock_table *t, const struct session *s, uint64_t now_ns)
+{
+    /* Only `holdfast run` charges a session with holds to a user, and it never uses them again. */
+    bool is_job = s->account != NULL && s->holds != NULL && s->holds->account == s->account;
+    if (now_ns >= time_after_ms(s->deadline_ns, STALE_MS))
+        return true;
+    if (!is_job && now_ns < time_after_ms(s->deadline_ns, STALE_MOUNT_MS_MIN))
+        return false;
+    const struct hold *h = s->holds;
+    while (h != NULL && !account_is_crowded(t, h->account))
+        h = hold_extra(h)->session_next;
+    return h != NULL || table_is_crowded(t);
+}
+
+unsigned lock_stale_sessions(const struct lock_table *t,
+                             uint64_t now_ns,
+                             struct lock_lapsed_cursor *cursor,
+                             uint64_t *ret_ids,
+                             unsigned n_max)
+{
+    /* At older feature levels, the holds are listed, so an operator can break them. */
+    if (!table_hides_lapsed(t))
+        return 0;
+    struct session key = {.deadline_ns = cursor->deadline_ns, .id = cursor->session_id};
+    struct session *s = RB_NFIND(lapsed_tree, (struct lapsed_tree *)(uintptr_t)&t->lapsed, &key);
+    unsigned n = 0;
+    for (size_t n_steps = 0; s != NULL && n < n_max && n_steps < SEARCH_STEPS_MAX;) {
+        if (session_is_stale(t, s, now_ns))
+            ret_ids[n++] = s->id;
+        n_steps += 1 + s->n_holds;
+        s = RB_NEXT(lapsed_tree, &t->lapsed, s);
+    }
+    *cursor = (struct lock_lapsed_cursor){0};
+    if (s != NULL)
+        *cursor = (struct lock_lapsed_cursor){s->deadline_ns, s->id};
+    return n;
 }

@@ -4,7 +4,8 @@
  *     alive  -> ended   CLOSE, BREAK, or the deadline passes with no holds or with a needed hold
  *     lapsed -> alive   KEEPALIVE, if the quota allows it
  *     lapsed -> ended   CLOSE, BREAK, a request needs a hold or changes what it locks (lapsed.c),
- *                       the last hold ends, or a limit on sessions forces an eviction
+ *                       the last hold ends, or a limit on sessions forces an eviction; the leader
+ *                       sends a CLOSE for a stale session (lock_stale_sessions())
  *
  * A session id includes 23 random bits from the client.  Otherwise a mount that outlives a wiped
  * cluster could find another client's session under its id.  A session's holds are limited
@@ -14,6 +15,7 @@
  * not resume a session that it was closing, because the close may still arrive.  A lease's
  * events go to the session that acquired it and, after that has ended, to the next one that
  * renews it. */
+#include "raftstore/lock/lapsed.h"
 #include "raftstore/lock/layer_grant.h"
 
 #include <assert.h>
@@ -230,6 +232,11 @@ static uint64_t session_id_of(uint64_t agent, uint64_t number)
     return (agent & SESSION_SALT_MAX) << SESSION_COUNT_BITS | number;
 }
 
+uint64_t lock_session_of_retry(const struct lock_command *open)
+{
+    return session_id_of(open->agent, open->session_number);
+}
+
 uint64_t lock_next_session_number(const struct lock_table *t)
 {
     return t->next_session_id;
@@ -253,7 +260,7 @@ static struct session *find_earlier_attempt(const struct lock_table *t,
 {
     if (t->level < LOCK_LEVEL_SHORT_SESSIONS || c->session_number == 0)
         return NULL;
-    struct session *s = session_find(t, session_id_of(c->agent, c->session_number));
+    struct session *s = session_find(t, lock_session_of_retry(c));
     if (s == NULL || s->holds == NULL || !bytes_equal(bytes_of(s->host, s->host_size), c->host))
         return NULL;
     const struct hold *h = s->holds;

@@ -36,6 +36,7 @@ static struct lock_hold_view view_hold(const struct lock_table *t, const struct 
         .note = hold_note(h),
         .host = session_host(acquirer),
         .origin_host = acquirer != NULL ? session_host(acquirer) : account_host(h->account),
+        .quota_user = account_name(h->account),
         .holder = hold_holder(h),
     };
 }

@@ -14,6 +14,7 @@ replica_sources = files(
   'replica_election.c',
   'replica_health.c',
   'replica_snapshot.c',
+  'replica_lapsed.c',
   'replica_level.c',
   'replica_log.c',
   'replica_member.c',

@@ -404,6 +404,7 @@ foreach name : [
   'replica_digests',
   'replica_guard',
   'replica_input',
+  'replica_lapsed',
   'replica_members',
   'replica_queue',
   'replica_reads',
