@@ -336,6 +336,7 @@ endforeach
 lock_test_support = static_library('lock-test-support', 'raftstore/lock/lock_script.c', dependencies: [base_dep, lock_dep, cmocka_dep])
 foreach name : [
   'acquire',
+  'budget',
   'check',
   'cost',
   'directories',
@@ -407,6 +408,7 @@ foreach name : [
   'replica_lapsed',
   'replica_members',
   'replica_queue',
+  'replica_quota',
   'replica_reads',
   'replica_sick',
   'replica_snapshots',

@@ -1,4 +1,4 @@
-/* Tests that memory is returned to the system after a peak. */
+/* Tests that memory is returned to the system after a peak, and that its limit is detected. */
 #include "raftstore/base/memory.h"
 #include "raftstore/base/sanitized.h"
 
@@ -8,8 +8,10 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -82,9 +84,46 @@ static void memory_is_returned_to_the_system_after_a_peak(void **state)
     assert_uint_in_range(WEXITSTATUS(status), 0, 2 * MEMORY_SPARE_BYTES / MIB);
 }
 
+static void lowest_limit_of_a_cgroup_and_its_ancestors_applies(void **state)
+{
+    /* Each path with its contents, or NULL for a directory. */
+    static const char *const tree[][2] = {
+        {"a", NULL},      {"a/memory.max", "3000\n"},
+        {"a/b", NULL},    {"a/b/memory.max", "max\n"},
+        {"a/c", NULL},    {"a/c/memory.high", "2000\n"},
+        {"memory", NULL}, {"memory/memory.limit_in_bytes", "1000\n"},
+    };
+    enum { N = sizeof tree / sizeof tree[0] };
+    char root[] = "/tmp/holdfast-cgroup-XXXXXX", paths[N][80];
+    (void)state;
+    assert_non_null(mkdtemp(root));
+    for (unsigned i = 0; i < N; i++) {
+        (void)snprintf(paths[i], sizeof paths[i], "%s/%s", root, tree[i][0]);
+        if (tree[i][1] == NULL) {
+            assert_int_equal(mkdir(paths[i], 0700), 0);
+            continue;
+        }
+        FILE *file = fopen(paths[i], "we");
+        assert_non_null(file);
+        assert_true(fputs(tree[i][1], file) >= 0);
+        assert_int_equal(fclose(file), 0);
+    }
+    assert_int_equal(memory_cgroup_limit_bytes("", root), 0);
+    assert_int_equal(memory_cgroup_limit_bytes("0::/\n", root), 0);
+    assert_int_equal(memory_cgroup_limit_bytes("0::/a/b\n", root), 3000);
+    assert_int_equal(memory_cgroup_limit_bytes("0::/a/c\n", root), 2000);
+    /* In a container with cgroup v1, the process's own cgroup is mounted as the root. */
+    assert_int_equal(memory_cgroup_limit_bytes("4:memory:/docker/1\n0::/a\n", root), 1000);
+    for (unsigned i = N; i-- > 0;)
+        assert_int_equal(remove(paths[i]), 0);
+    assert_int_equal(rmdir(root), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(memory_is_returned_to_the_system_after_a_peak)};
+        cmocka_unit_test(memory_is_returned_to_the_system_after_a_peak),
+        cmocka_unit_test(lowest_limit_of_a_cgroup_and_its_ancestors_applies),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

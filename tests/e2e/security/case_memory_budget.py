@@ -1,0 +1,72 @@
+#!/usr/bin/python3
+"""The smallest voter's memory limits a user who leaks locks, the errors say so, and other users are still served."""
+# seconds: 5
+# sanitized: no
+import errno
+import os
+
+from cluster import check, equal, run_case, wait_for
+from gateway import PATIENT, Gateway, problem
+
+REMEDY = "which the nodes' memory limits; reduce the user's usage, or give the nodes more memory"
+BUDGET_BYTES = (16 << 20) // 6
+
+
+def holds_quota(c):
+    return next(q for q in c.cli_json("status")["quotas"] if q["name"] == "holds")
+
+
+def leak_over_http(g):
+    """Acquire leases until a request is refused, and return that response."""
+    for i in range(1000):
+        response = g.post("acquire-all", {"lock_ids": [f"{i}-{k}" for k in range(16)], "owner_id": "me", "ttl": 600})
+        if response.status != 200:
+            break
+    return response
+
+
+def status_names_memory_and_the_user(c):
+    status, quota = c.cli_json("status"), holds_quota(c)
+    equal(status["table_budget_bytes"], BUDGET_BYTES, "the budget")
+    check(BUDGET_BYTES / 2 < status["table_bytes"] < BUDGET_BYTES, status)
+    check(quota["by_memory"], quota)
+    text = " ".join(c.cli("status").stdout.split())
+    check(f"limited by memory; used: {quota['largest'][0]['used']} by {quota['largest'][0]['user']}" in text, text)
+    check("give the nodes more memory" in text and "of at most" not in text, text)
+
+
+def mount_logs_the_remedy(m):
+    try:
+        for i in range(1000):
+            with open(m.path(f"file{i}"), "wb") as f:
+                f.write(bytes(16384))
+    except OSError as e:
+        equal(e.errno, errno.ENOSPC, "the error of a write")
+    wait_for("the mount's log", 60, lambda: REMEDY in m.process.text(), 0.1)
+
+
+def main(t):
+    t.need_root()
+    t.need_fuse()
+    c = t.cluster(3).start()
+    follower = c.followers()[0]
+    follower.kill()
+    c.options += ["--memory", "16"]
+    follower.start()
+    wait_for("a lower quota", 60, lambda: holds_quota(c)["quota"] < 10000, 0.1)
+
+    g = Gateway(c, "1", PATIENT).wait_ready()
+    refused = leak_over_http(g)
+    problem(refused, 503, "limit", "a lease above the quota")
+    check(REMEDY in refused.json["detail"], refused.json["detail"])
+    status_names_memory_and_the_user(c)
+    own = {"lock_id": "0-0", "owner_id": "me"}
+    equal(g.post("renew", dict(own, ttl=600)).status, 200, "a renewal at the quota")
+    check(g.post("release", own).status in (200, 204), "a release at the quota")
+
+    m = c.mount("a", options="ttl=10m,timeout=60s,session_ttl=10m,files,persist,host=a")
+    mount_logs_the_remedy(m)
+    os.close(os.open(m.path("lease"), os.O_CREAT | os.O_EXCL | os.O_WRONLY))
+
+
+run_case(main)
