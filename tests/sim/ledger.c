@@ -875,6 +875,21 @@ static void time_check(struct world *w, uint64_t stamp_ns)
     l->last_stamp_ns = stamp_ns;
 }
 
+/* A quota refuses only commands that create something, and only in a run that is short of memory. */
+static void quota_check(struct world *w, const struct lock_command *c, const struct lock_result *r)
+{
+    if (r->code != LOCK_LIMIT || r->exceeded.user.size == 0)
+        return;
+    bool may_split = c->start != 0 && c->end != LOCK_RANGE_END;
+    if (!w->options.quotas || c->op == LOCK_OP_RENEW || (c->op == LOCK_OP_RELEASE && !may_split))
+        world_fail(w, "the quota on %s refuses command %u",
+                   lock_resource_name(r->exceeded.resource), c->op);
+    const struct session_record *s = session_at(w->ledger, c->session_id);
+    if (s != NULL && s->mount != NULL)
+        mount_on_quota_error(s->mount);
+    w->n_quota_errors++;
+}
+
 void ledger_add(struct world *w,
                 const struct lock_table *t,
                 uint64_t index,
@@ -900,6 +915,7 @@ void ledger_add(struct world *w,
         lock_list_prefix(t, bytes_str(""), bytes_str(""), follow_waiters, NULL,
                          &(struct line){.world = w, .table = t});
     result_check(w, command, &effects->result);
+    quota_check(w, command, &effects->result);
     if (lock_level(t) >= LOCK_LEVEL_PRECONDITIONS && command->known_index != 0)
         break_check(w, command, &effects->result);
     closed_blame(w, t, command, &effects->result);

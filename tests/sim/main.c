@@ -61,6 +61,7 @@ static int usage(void)
             "           [--lasting]          slow disks and links that never recover\n"
             "           [--overlap]          writers and tree waiters against overlapping readers\n"
             "           [--reads]            bursts of reads from deposed leaders\n"
+            "           [--quotas]           too little memory, so that quotas refuse requests\n"
             "           [--budget S]         begin no seed after S seconds of real time\n"
             "           [--rule-off NAME]    break a rule of the replica, to see it noticed\n"
             "           [--expect-failure]   succeed when some seed fails\n"
@@ -145,6 +146,8 @@ static bool arguments_parse(struct arguments *a, int argc, char **argv)
             a->options.overlap = true;
         else if (strcmp(argv[i], "--reads") == 0)
             a->options.reads = true;
+        else if (strcmp(argv[i], "--quotas") == 0)
+            a->options.quotas = true;
         else if (strcmp(argv[i], "--expect-failure") == 0)
             a->expect_failure = true;
         else if (i + 1 < argc && option_parse(a, argv[i], argv[i + 1]))
@@ -158,7 +161,7 @@ static bool arguments_parse(struct arguments *a, int argc, char **argv)
 struct totals {
     uint64_t seeds, events, entries, elections, crashes, images, snapshots, done, grants, reads,
         changes, shared_slots, renamed, trees, torn, failed_writes, rotten, refused, refused_images,
-        replaced, by_loop, overtakings, tickets, cut_off, dead, probed;
+        replaced, by_loop, overtakings, tickets, cut_off, dead, probed, quota_errors;
     uint64_t *leaderless_ns; /* Owned; failover times of otherwise healthy clusters. */
     size_t n_leaderless;
     uint64_t digest; /* Digest of all events. */
@@ -235,6 +238,7 @@ static void totals_add(struct totals *t, const struct world *w)
     t->changes += w->n_changes;
     t->shared_slots += w->n_shared_slots;
     t->overtakings += w->n_overtakings;
+    t->quota_errors += w->n_quota_errors;
     t->tickets += w->n_tickets;
     t->cut_off += w->n_cut_off;
     t->dead += w->n_dead;
@@ -294,14 +298,15 @@ static void totals_print(const struct totals *t)
 {
     printf("%llu seeds, %llu events, %llu entries, %llu elections, %llu crashes, %llu snapshots, "
            "%llu images, %llu changes, %llu answers, %llu grants, %llu reads, %llu shared slots, "
-           "%llu renamed, %llu trees, %llu overtakings\n",
+           "%llu renamed, %llu trees, %llu overtakings, %llu quota errors\n",
            (unsigned long long)t->seeds, (unsigned long long)t->events,
            (unsigned long long)t->entries, (unsigned long long)t->elections,
            (unsigned long long)t->crashes, (unsigned long long)t->snapshots,
            (unsigned long long)t->images, (unsigned long long)t->changes,
            (unsigned long long)t->done, (unsigned long long)t->grants, (unsigned long long)t->reads,
            (unsigned long long)t->shared_slots, (unsigned long long)t->renamed,
-           (unsigned long long)t->trees, (unsigned long long)t->overtakings);
+           (unsigned long long)t->trees, (unsigned long long)t->overtakings,
+           (unsigned long long)t->quota_errors);
     printf(
         "the disks: %llu torn writes, %llu failed ones, %llu rotten, %llu starts and %llu images "
         "refused, %llu nodes replaced, %llu writes by the loop\n",
@@ -378,6 +383,8 @@ static bool seed_run(struct arguments *a, uint64_t seed, struct world *w, struct
             printf(" --lasting");
         if (a->options.reads)
             printf(" --reads");
+        if (a->options.quotas)
+            printf(" --quotas");
         if (a->options.overlap)
             printf(" --overlap --seconds %llu", (unsigned long long)a->options.seconds);
         if (a->options.nodes != 0)
@@ -405,6 +412,10 @@ int main(int argc, char **argv)
         if (a.budget_s != 0 && real_s() - begin_s >= a.budget_s)
             break;
         failed = !seed_run(&a, seed, w, &totals);
+    }
+    if (a.options.quotas && a.first != a.last && totals.quota_errors == 0) {
+        printf("--quotas tested nothing: no quota refused a request\n");
+        failed = true;
     }
     totals_print(&totals);
     leaderless_print(&totals);

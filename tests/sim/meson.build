@@ -112,6 +112,7 @@ foreach name, args : {
   'sim-quick-interrupted-last-attempt': ['--seeds', '2225-2225', '--waits'],
   'sim-quick-unlink-beside-new-waiter': ['--seeds', '12700157-12700157', '--waits'],
   'sim-quick-bound-under-other-name': ['--seeds', '8000860-8000860', '--waits'],
+  'sim-quick-quotas': ['--seeds', '1-4', '--quotas'],
   'sim-quick-jobs': ['--seeds', '1-10', '--jobs'],
   'sim-quick-child-of-second-loss': ['--seeds', '76-76', '--jobs'],
   'sim-quick-failure-before-search': ['--seeds', '105-105', '--jobs'],
@@ -210,6 +211,7 @@ test(
   timeout: 180,
 )
 test('sim-waits', sim_exe, args: ['--seeds', '4-15', '--waits', '--gates'], suite: ['sim', 'slow'], timeout: 180)
+test('sim-quotas', sim_exe, args: ['--seeds', '5-24', '--quotas'], suite: ['sim', 'slow'], timeout: 180)
 test('sim-jobs', sim_exe, args: ['--seeds', '11-60', '--jobs'], suite: ['sim', 'slow'], timeout: 180)
 test(
   'sim-jobs-gates',

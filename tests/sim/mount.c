@@ -23,6 +23,11 @@ struct incidents mount_incidents(const struct mount *m)
     return now;
 }
 
+void mount_on_quota_error(struct mount *m)
+{
+    m->incidents.n_quota_errors++;
+}
+
 bool mount_has_lost_lease(const struct mount *m, uint64_t token)
 {
     const struct buf *lost = &m->lost_leases;

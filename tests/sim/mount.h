@@ -42,6 +42,8 @@ void mount_on_command(struct mount *m,
                       uint64_t index,
                       const struct lock_command *c,
                       const struct lock_effects *effects);
+/* Record that a quota has refused one of the mount's commands. */
+void mount_on_quota_error(struct mount *m);
 /* Report an effect on one of the mount's holds.  @is_foreign: another client's command names it. */
 void mount_on_effect(struct mount *m, uint64_t index, const struct lock_effect *e, bool is_foreign);
 

@@ -223,8 +223,12 @@ bool process_has_cause(const struct process *p, const struct call_record *r, int
                process_explains(p, r, ETIMEDOUT);
     case EOPNOTSUPP:
         return r->level < LOCK_LEVEL_IDENTITY;
+    case ENOSPC:
+        return now.n_quota_errors != r->before.n_quota_errors;
     case ENOLCK:
-        return r->level < LOCK_LEVEL_IDENTITY && m->site.level >= LOCK_LEVEL_IDENTITY;
+        /* A restarted call continues the interrupted request, which may have been refused earlier. */
+        return now.n_quota_errors != 0 ||
+               (r->level < LOCK_LEVEL_IDENTITY && m->site.level >= LOCK_LEVEL_IDENTITY);
     case EIO:
         return now.n_deaths - r->before.n_deaths >= DEATHS_MAX;
     case ENOENT:

@@ -346,12 +346,23 @@ static void node_install(struct node *n)
         n->level = random_below(&dice, 3) != 0 ? n->level : LEVEL_NEWEST;
 }
 
-/* Exchange feature levels, as members do when they connect. */
+/* Return the memory that a node reports to its peers.  With options.quotas, it suffices for only a
+ * few locks until the faults end. */
+static uint64_t node_memory_bytes(const struct world *w, unsigned number)
+{
+    if (!w->options.quotas || w->healed)
+        return 0;
+    return (24 + (w->options.seed + number) % 8 * 8) * 1024;
+}
+
+/* Exchange feature levels and memory sizes, as members do when they connect. */
 static void node_tell_levels(struct node *n)
 {
     const struct world *w = n->world;
     for (unsigned i = 0; i < w->n_nodes; i++) {
-        struct replica_member_level told = {.known = w->nodes[i].up, .newest = w->nodes[i].level};
+        struct replica_member_level told = {.known = w->nodes[i].up,
+                                            .newest = w->nodes[i].level,
+                                            .memory_bytes = node_memory_bytes(w, i)};
         replica_member_level(n->replica, node_clock_ns(n), i + 1, &told);
     }
 }

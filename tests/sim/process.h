@@ -92,6 +92,7 @@ struct incidents {
     uint64_t n_deaths;         /* Daemon deaths. */
     uint64_t n_breaks;         /* Holds that other clients ended, and changes refused for that. */
     uint64_t n_busy;           /* "Busy" responses from nodes. */
+    uint64_t n_quota_errors;   /* The mount's commands that a quota refused. */
     uint64_t n_renames;
     uint64_t n_unknown_renames; /* Renames that failed with ETIMEDOUT. */
 };

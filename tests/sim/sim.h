@@ -288,7 +288,8 @@ struct options {
     bool mounts;    /* All clients are mounts, as far as there is room. */
     bool jobs;      /* Mounts run jobs, and stop them after a loss (jobs/jobs.h). */
     bool reads;     /* Applications read in bursts from leaders that are deposed unawares. */
-    bool overlap;   /* Writers and tree waiters compete with a stream of overlapping readers. */
+    bool quotas;  /* Until the faults end, the nodes report so little memory that quotas refuse. */
+    bool overlap; /* Writers and tree waiters compete with a stream of overlapping readers. */
 };
 
 #define SPARES 2
@@ -363,6 +364,7 @@ struct world {
 
     /* Statistics. */
     uint64_t n_overtakings;
+    uint64_t n_quota_errors;
     uint64_t pool_free_ns[POOL_MEMBERS]; /* Cluster time from which each member may be granted. */
     uint64_t n_tickets, n_cut_off, n_dead;
     uint64_t n_shared_slots; /* Times that clients held slots of one semaphore together. */
