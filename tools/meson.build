@@ -109,7 +109,7 @@ holdfast = executable(
     'cli/help/help.c',
     'cli/status/feature_level.c',
     'cli/locks/lock_json.c',
-    'cli/locks/break_host.c',
+    'cli/locks/break_many.c',
     'cli/locks/history.c',
     'cli/locks/hold_commands.c',
     'cli/locks/locks.c',

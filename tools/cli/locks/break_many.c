@@ -17,7 +17,7 @@ struct selected_hold {
     uint64_t token;
 };
 
-struct selection {
+struct break_selection {
     const char *name; /* The host or user. */
     bool is_user;
     struct selected_hold *holds;
@@ -42,7 +42,7 @@ static enum match match_host(const Hf__Hold *h, const char *host)
 }
 
 /* Return true if the hold's owner starts with `prefix` and then `separator`. */
-static bool owner_starts_with(const Hf__Hold *h, struct bytes prefix, char separator)
+static bool owner_starts_with(const Hf__Hold *h, struct bytes prefix, uint8_t separator)
 {
     return h->owner.len > prefix.size && h->owner.data[prefix.size] == separator &&
            bytes_equal(bytes_of(h->owner.data, prefix.size), prefix);
@@ -71,7 +71,7 @@ static enum match match_user(const Hf__Hold *h, const char *user)
     return bytes_equal(pack_bytes(h->quota_user), bytes_str(user)) ? MATCH_YES : MATCH_NO;
 }
 
-static void add_hold(struct selection *s, const Hf__Node *node, const Hf__Hold *h)
+static void add_hold(struct break_selection *s, const Hf__Node *node, const Hf__Hold *h)
 {
     char since[32];
     uint64_t token = WIRE_SHOWN_TOKEN(h);
@@ -93,7 +93,7 @@ static void add_hold(struct selection *s, const Hf__Node *node, const Hf__Hold *
 
 static void add_holds(void *arg, const Hf__Node *node)
 {
-    struct selection *s = arg;
+    struct break_selection *s = arg;
     if (node->holds_total > node->n_holds)
         s->n_omitted += node->holds_total - node->n_holds;
     for (size_t i = 0; i < node->n_holds; i++) {
@@ -105,7 +105,7 @@ static void add_holds(void *arg, const Hf__Node *node)
     }
 }
 
-static int select_holds(struct cli *cli, struct selection *s)
+static int select_holds(struct cli *cli, struct break_selection *s)
 {
     RETURN_IF_FAILED(cli_connect(cli, false));
     int status = cli_list(cli, "", add_holds, s);
@@ -177,7 +177,8 @@ static void send_break(struct cli *cli, const struct selected_hold *hold, struct
         on_broken(b, &(struct client_result){.status = rv, .text = ""});
 }
 
-static int report_failure(struct cli *cli, const struct selection *s, const struct breaking *b)
+static int
+report_failure(struct cli *cli, const struct break_selection *s, const struct breaking *b)
 {
     const struct cli_result *r = &b->failure;
     if (!b->has_failed)
@@ -187,7 +188,7 @@ static int report_failure(struct cli *cli, const struct selection *s, const stru
     return cli_fail_code(r, "break", s->name);
 }
 
-static int break_all(struct cli *cli, const struct selection *s)
+static int break_all(struct cli *cli, const struct break_selection *s)
 {
     struct breaking b = {0};
     size_t n_sent = 0;
@@ -208,7 +209,7 @@ static int break_all(struct cli *cli, const struct selection *s)
 
 /* ---- The command ----------------------------------------------------------------------------- */
 
-static int confirm(const struct selection *s)
+static int confirm(const struct break_selection *s)
 {
     char answer[16] = "";
     (void)fflush(stdout);
@@ -227,7 +228,7 @@ static int confirm(const struct selection *s)
                                   "confirm with --yes");
 }
 
-static int list_and_break(struct cli *cli, bool is_confirmed, struct selection *s)
+static int list_and_break(struct cli *cli, bool is_confirmed, struct break_selection *s)
 {
     RETURN_IF_FAILED(select_holds(cli, s));
     /* The session opens after the prompt, during which it would expire. */
@@ -260,7 +261,7 @@ static int check_user(const char *name)
 int cli_break_many(struct cli *cli, const struct cli_lock_options *opt)
 {
     static const char *const heading[] = {"PATH", "TOKEN", "SINCE", "OWNER"};
-    struct selection s = {.is_user = opt->user != NULL};
+    struct break_selection s = {.is_user = opt->user != NULL};
     s.name = s.is_user ? opt->user : opt->host;
     if (s.is_user)
         RETURN_IF_FAILED(check_user(s.name));
