@@ -9,10 +9,10 @@ telemetry_dep = declare_dependency(
   dependencies: [options_dep, microhttpd_dep, uv_dep],
 )
 
-# Audit log and span recording, usable from any library.
+# Audit log, span recording and counts by user, usable from any library.
 telemetry_audit_lib = static_library(
   'telemetry-audit',
-  files('audit.c', 'observe.c', 'otel_variables.c', 'span.c'),
+  files('audit.c', 'observe.c', 'otel_variables.c', 'span.c', 'user_counts.c'),
   dependencies: [options_dep, threads_dep],
 )
 telemetry_audit_dep = declare_dependency(

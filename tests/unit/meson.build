@@ -94,6 +94,7 @@ unit_tests = {
   'raftstore/telemetry/audit': {'deps': [telemetry_audit_dep], 'link_args': '-Wl,--wrap=pthread_cond_timedwait'},
   'raftstore/telemetry/otlp': {'deps': [telemetry_otlp_dep]},
   'raftstore/telemetry/span': {'deps': [telemetry_otlp_dep]},
+  'raftstore/telemetry/user_counts': {'deps': [telemetry_audit_dep]},
   'raftstore/wire/command_fields': {'deps': [fs_dep]},
   'raftstore/wire/level': {'deps': [lock_dep, wire_dep]},
   'raftstore/wire/pack': {'deps': [saved_pb_dep, wire_dep]},
@@ -107,6 +108,10 @@ unit_tests = {
     'objects': holdfast.extract_objects(cli_text_files, cli_run_files),
   },
   'tools/cli/cli_health': {
+    'deps': [client_dep, jansson_dep, unistring_dep],
+    'objects': holdfast.extract_objects(cli_health_files, cli_text_files),
+  },
+  'tools/cli/cli_quota_check': {
     'deps': [client_dep, jansson_dep, unistring_dep],
     'objects': holdfast.extract_objects(cli_health_files, cli_text_files),
   },
