@@ -397,6 +397,9 @@ static void send_hello(struct client_conn *k)
     hello.agent = (char *)(uintptr_t)k->config.agent;
     hello.host = (char *)(uintptr_t)k->config.host;
     hello.level = LEVEL_NEWEST;
+    hello.has_uid = k->config.has_uid;
+    hello.uid = k->config.uid;
+    hello.is_shared = !k->config.has_uid;
     hello.forward_to = k->config.forward_to;
     if (k->config.member != NULL) {
         hello.member = (char *)(uintptr_t)k->config.member;

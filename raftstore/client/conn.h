@@ -38,6 +38,8 @@ struct client_conn_config {
     const struct address *address; /* Copied. */
     const char *agent;             /* Must outlive the connection. */
     const char *host;              /* Must outlive the connection. */
+    bool has_uid;                  /* The client serves only the user `uid`. */
+    uint32_t uid;
     /* Timeout for connecting to each address, and again for receiving the node's hello. */
     uint64_t connect_timeout_ms;
     /* A longer timeout for the hello of the host's last address; 0 = connect_timeout_ms. */

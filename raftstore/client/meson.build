@@ -57,7 +57,10 @@ client_logic_sources = files(
   'watch.c',
 )
 
-client_sources = [client_logic_sources, files('boot_alarm.c', 'conn.c', 'known_members.c', 'outage.c')]
+client_sources = [
+  client_logic_sources,
+  files('boot_alarm.c', 'conn.c', 'known_members.c', 'outage.c', 'user_report.c'),
+]
 
 client_deps = [jansson_dep, resume_pb_dep, net_dep, wire_dep, tls_dep, telemetry_audit_dep, uv_dep]
 client_lib = static_library('client', client_sources, dependencies: client_deps)

@@ -389,6 +389,8 @@ void route_connect(struct client_peer *p)
         .address = &p->address,
         .agent = c->agent,
         .host = c->host,
+        .has_uid = c->config.pid != 0,
+        .uid = c->config.uid,
         .connect_timeout_ms = c->config.connect_timeout_ms,
         .tls = c->config.tls,
         .arena = &c->arena,

@@ -69,6 +69,7 @@ void conn_close(struct conn *c)
     l->output_bytes -= c->counted;
     access_deinit(&c->access);
     buf_deinit(&c->events);
+    free(c->report);
     free(c);
     if (chunk_request != 0) {
         struct request *r = request_find(&l->requests, chunk_request);
@@ -167,6 +168,7 @@ static void conn_flushing(void *arg)
                      stream_peer_name(c->stream, name, sizeof name),
                      stream_pending_bytes(c->stream));
     c->listener->stats.dropped_slow++;
+    conn_count_user(c, USER_STALLED);
     conn_close(c);
 }
 
@@ -174,6 +176,7 @@ static void conn_drained(void *arg)
 {
     struct conn *c = arg;
     uint64_t id = c->chunk_request;
+    c->was_stuck = false;
     conn_count(c);
     if (id == 0)
         return;
@@ -363,6 +366,7 @@ void listener_sweep(struct listener *l)
         conn_close(c);
     while ((c = TAILQ_FIRST(&l->surplus)) != NULL && now_ms - c->begin_ms > SURPLUS_MS)
         conn_close(c);
+    listener_sweep_users(l, now_ms);
 }
 
 const struct stream *listener_request_stream(const struct listener *l, uint64_t request_id)
@@ -486,6 +490,7 @@ static void listener_unref(void *arg)
     requests_deinit(&l->requests);
     holder_probe_forget_renames(l);
     access_policy_unref(l->policy);
+    user_counts_deinit(&l->user_counts);
     buf_deinit(&l->changed);
     arena_deinit(&l->arena);
     arena_deinit(&l->response_arena);

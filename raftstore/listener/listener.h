@@ -22,6 +22,7 @@
 #include "raftstore/stream/stream.h"
 #include "raftstore/telemetry/audit.h"
 #include "raftstore/telemetry/span.h"
+#include "raftstore/telemetry/user_counts.h"
 #include "raftstore/wire/pack.h"
 
 #include "holdfast.pb-c.h"
@@ -235,8 +236,12 @@ uint64_t listener_flush(struct listener *l, uint64_t now_ns);
  * waiting. */
 bool listener_can_admit(const struct listener *l);
 
-/* Close connections whose hello has timed out. Call about once a second. */
+/* Close connections whose hello has timed out, and update the top users. Call about once a second.
+ */
 void listener_sweep(struct listener *l);
+
+/* Return the top users among the clients, including those that mounts and gateways report. */
+const struct top_users *listener_top_users(const struct listener *l);
 
 struct listener_stats {
     unsigned connections;

@@ -187,6 +187,13 @@ static void command_span(struct request *r,
     request_trace_end(r, status == REPLICA_OK ? NULL : "the outcome is unknown");
 }
 
+/* Return true for the results of a held lock or a limit. */
+static bool is_refusal(enum lock_code code)
+{
+    return code == LOCK_CONFLICT || code == LOCK_DELAYED || code == LOCK_DEADLOCK ||
+           code == LOCK_EXISTS || code == LOCK_LIMIT;
+}
+
 void listener_command_done(struct listener *l,
                            uint64_t now_ns,
                            uint64_t id,
@@ -215,6 +222,8 @@ void listener_command_done(struct listener *l,
         conn_respond_status(c, frame_id, status, NULL);
         return;
     }
+    if (is_refusal(result->code))
+        conn_count_user(c, USER_REFUSALS);
     /* A result follows the events before it, but a session's renewal must not depend on them. */
     if (!batched || result->code != LOCK_OK)
         events_catch_up(l->config.events, c->sub);

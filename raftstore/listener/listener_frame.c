@@ -75,6 +75,7 @@ static int on_hello(struct conn *c, const Hf__ClientHello *h)
     }
     c->access.level = h->level;
     old_mount_note_hello(c, h);
+    conn_identify_user(c, h);
     struct listener_leader leader = l->config.leader(l->config.arg);
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
     Hf__NodeHello hello = HF__NODE_HELLO__INIT;
@@ -206,6 +207,7 @@ static int dispatch(struct conn *c, const Hf__ClientFrame *f)
         on_subscribe(c, f->id, f->subscribe);
         return 0;
     case HF__CLIENT_FRAME__BODY_PING:
+        conn_take_report(c, f->ping);
         send_pong(c, f->id, NULL);
         return 0;
     case HF__CLIENT_FRAME__BODY_ADMIN:

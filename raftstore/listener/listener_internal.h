@@ -60,6 +60,11 @@ struct conn {
      * (LOCK_LEVEL_IDENTITY). */
     bool is_old_mount;
     char old_mount_host[LOCK_HOST_BYTES_MAX + 1]; /* Host name from the old mount's hello. */
+    struct user_label user;    /* Empty unless the connection belongs to one user. */
+    bool is_shared;            /* The client may report users. */
+    struct top_users *report;  /* Owned: the top users of a mount or gateway; NULL = none. */
+    unsigned n_report_periods; /* Periods until `report` expires. */
+    bool was_stuck;            /* The output has not drained since the last period ended. */
 };
 
 TAILQ_HEAD(conn_list, conn);
@@ -118,6 +123,9 @@ struct listener {
     unsigned what; /* Kind of the current request, for request_stats.h. */
     struct request_stats counts;
     struct listener_stats stats;
+    struct user_counts user_counts; /* Of the connections that belong to one user. */
+    struct top_users top_users;     /* Of all clients, when the last period ended. */
+    uint64_t user_period;           /* The current period, counted from the clock's zero. */
     void (*closed)(void *arg);
     void *closed_arg;
 };
@@ -167,6 +175,20 @@ bool turn_defer_frame(struct conn *c);
 
 /* Discard the deferred work of a closing connection, whose requests no longer refer to it. */
 void turn_forget(struct conn *c);
+
+/* listener_users.c ------------------------------------------------------------------------- */
+
+/* Assign a connection to the user in its hello, if the client may name that user. */
+void conn_identify_user(struct conn *c, const Hf__ClientHello *hello);
+
+/* Add 1 to a count of the connection's user, if it has one. */
+void conn_count_user(struct conn *c, enum user_measure measure);
+
+/* Keep the top users in a ping, except those that the client may not name. */
+void conn_take_report(struct conn *c, const Hf__Ping *ping);
+
+/* Update listener.top_users if a period has ended. */
+void listener_sweep_users(struct listener *l, uint64_t now_ms);
 
 /* old_mounts.c ----------------------------------------------------------------------------- */
 

@@ -25,6 +25,8 @@ void conn_respond_error(struct conn *c, uint64_t frame_id, Hf__Failure__Code cod
     frame.failure = &failure;
     if (code == HF__FAILURE__CODE__BUSY)
         l->stats.refused_busy++;
+    if (code == HF__FAILURE__CODE__BUSY || code == HF__FAILURE__CODE__DENIED)
+        conn_count_user(c, USER_REFUSALS);
     request_stats_failed(&l->counts, l->what, (int)code);
     conn_respond(c, &frame);
 }
@@ -91,6 +93,8 @@ struct request *conn_begin_request(struct conn *c, uint64_t frame_id, enum reque
                            "too many requests are in flight on this connection");
         return NULL;
     }
+    if (!is_keepalive(l->what))
+        conn_count_user(c, USER_REQUESTS);
     struct request *r = request_new(&l->requests, kind);
     r->owner = c;
     r->frame_id = frame_id;

@@ -17,6 +17,7 @@ listener_sources = files(
   'listener_request.c',
   'listener_trace.c',
   'listener_turn.c',
+  'listener_users.c',
   'old_mounts.c',
   'request_stats.c',
   'requests.c',

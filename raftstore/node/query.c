@@ -534,22 +534,41 @@ static void status_add_quotas(const struct lock_table *table,
         counts->quotas[i] = quota_make(table, arena, (enum lock_resource)i, with_users);
 }
 
+static void status_add_top_users(const struct top_users *top, struct arena *arena, Hf__Status *s)
+{
+    s->top_users = arena_alloc(arena, (top->n + 1) * sizeof(Hf__TopUser *));
+    for (const struct top_user *u = top->users; u < top->users + top->n; u++) {
+        Hf__TopUser *sent = arena_alloc(arena, sizeof *sent);
+        hf__top_user__init(sent);
+        sent->measure = u->measure;
+        sent->user = pack_binary(user_label_bytes(&u->name));
+        sent->count = u->count;
+        s->top_users[s->n_top_users++] = sent;
+    }
+}
+
+static void respond_status(struct node *n, struct gather *g, Hf__QueryReply *reply)
+{
+    /* Only a client that may see other clients' sessions may see the names of users. */
+    bool with_users =
+        g->access == NULL || access_sees_session(g->access, &(struct lock_session_view){0});
+    reply->status = status_make(n, g->arena);
+    status_add_quotas(g->table, g->arena, with_users, reply->status->counts);
+    for (size_t i = 0; i < reply->status->counts->n_quotas; i++)
+        reply->status->counts->quotas[i]->by_memory =
+            replica_quota_is_by_memory(n->replica, (enum lock_resource)i);
+    if (with_users && n->listener != NULL)
+        status_add_top_users(listener_top_users(n->listener), g->arena, reply->status);
+    query_members(n, g->arena, reply);
+}
+
 static void
 respond_body(struct node *n, struct gather *g, const Hf__Query *q, Hf__QueryReply *reply)
 {
     struct bytes path = pack_bytes(q->path), after = pack_bytes(q->after);
     switch (q->what) {
     case HF__QUERY__WHAT__STATUS:
-        reply->status = status_make(n, g->arena);
-        /* Only a client that may see other clients' sessions may see the names of users. */
-        status_add_quotas(g->table, g->arena,
-                          g->access == NULL ||
-                              access_sees_session(g->access, &(struct lock_session_view){0}),
-                          reply->status->counts);
-        for (size_t i = 0; i < reply->status->counts->n_quotas; i++)
-            reply->status->counts->quotas[i]->by_memory =
-                replica_quota_is_by_memory(n->replica, (enum lock_resource)i);
-        query_members(n, g->arena, reply);
+        respond_status(n, g, reply);
         break;
     case HF__QUERY__WHAT__SHOW:
         respond_show(g, q, reply);
