@@ -22,6 +22,7 @@
 #include "fs/sys/process.h"
 #include "fs/sys/user_names.h"
 #include "raftstore/client/client.h"
+#include "raftstore/telemetry/user_counts.h"
 #include "raftstore/tls/expiry.h"
 
 #include <bsd/sys/queue.h>
@@ -105,6 +106,8 @@ struct fs {
 
     struct tls_validity tls_periods[TLS_PARTS]; /* Zeros without TLS. */
     struct fuse_stats stats;
+    struct user_counts user_counts;
+    struct user_call *user_calls; /* uthash; see fs/control/mount_users.h. */
     bool root_stale; /* The root's cached attributes may be stale (fs/command/root_getattr.h). */
     /* Twice the latency of the last query of the root directory; a lower bound for the timeout of
      * the next one. */

@@ -1,4 +1,5 @@
 /* Starts and stops the daemon. */
+#include "fs/control/mount_users.h"
 #include "fs/core/fs.h"
 #include "fs/daemon/daemon_internal.h"
 #include "fs/daemon/fuse_session.h"
@@ -126,6 +127,7 @@ static void daemon_stop(struct daemon *d)
     uv_close((uv_handle_t *)&d->look, NULL);
     renewal_deinit(&d->renewal);
     client_outage_close(&d->outage);
+    user_report_close(&d->user_report);
     fs_close(&d->fs);
     if (d->endpoint != NULL)
         endpoint_close(d->endpoint, NULL, NULL);
@@ -349,6 +351,7 @@ int daemon_run(const struct daemon_config *config)
     (void)uv_run(&d.loop, UV_RUN_DEFAULT);
     fuse_channel_deinit(&d.channel);
     proxy_free(d.proxy);
+    mount_users_deinit(&d.fs);
     fs_deinit(&d.fs);
     otlp_stop(d.otlp);
     buf_deinit(&d.warnings);

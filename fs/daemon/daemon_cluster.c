@@ -1,6 +1,7 @@
 /* Starts the embedded store and the client, and passes the client's events to the file system. */
 #include "fs/attr/attr.h"
 #include "fs/command/root_getattr.h"
+#include "fs/control/mount_users.h"
 #include "fs/core/fs.h"
 #include "fs/daemon/daemon_internal.h"
 #include "fs/daemon/fuse_session.h"
@@ -177,6 +178,7 @@ void daemon_start_client(struct daemon *d)
         return;
     }
     fs_set_client(&d->fs, d->client);
+    user_report_open(&d->user_report, d->client, &d->fs.user_counts, mount_users_sample, &d->fs);
     if (d->node == NULL) /* An embedded store has no network outages. */
         client_outage_open(&d->outage, &d->loop, d->client);
     if (daemon_is_restarted(d)) {

@@ -12,6 +12,7 @@
 #include "fs/daemon/restart_gate.h"
 #include "fs/sys/signals.h"
 #include "raftstore/client/outage.h"
+#include "raftstore/client/user_report.h"
 #include "raftstore/tls/renewal.h"
 
 struct daemon {
@@ -34,6 +35,7 @@ struct daemon {
     struct heartbeat heartbeat;
     struct restart_gate gate;
     struct host_shutdown shutdown;
+    struct user_report user_report;
     struct client_outage outage;
     struct buf warnings; /* Startup warnings for the user, separated by "; ". */
     /* Retries starting the embedded store, or polls whether every node has refused this mount. */

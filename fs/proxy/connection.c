@@ -27,6 +27,12 @@
 
 static const struct stream_ops near_ops, far_ops;
 
+static void count_user(const struct proxy_connection *l, enum user_measure measure)
+{
+    struct fs *fs = l->proxy->fs;
+    user_counts_add_uid(&fs->user_counts, fs->namer.host, l->user.uid, measure);
+}
+
 void proxy_fail(struct proxy_connection *l, uint64_t id, Hf__Failure__Code code, const char *text)
 {
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
@@ -36,6 +42,8 @@ void proxy_fail(struct proxy_connection *l, uint64_t id, Hf__Failure__Code code,
     frame.id = id;
     frame.body_case = HF__NODE_FRAME__BODY_FAILURE;
     frame.failure = &failure;
+    if (code == HF__FAILURE__CODE__BUSY || code == HF__FAILURE__CODE__DENIED)
+        count_user(l, USER_REFUSALS);
     pack_add_frame(stream_out(l->near), &frame.base);
 }
 
@@ -454,6 +462,8 @@ static void on_hello(struct proxy_connection *l, const Hf__ClientHello *h)
     hello.agent = h->agent;
     hello.host = l->user.is_owner && r->hub.tls == NULL ? h->host : (char *)(uintptr_t)r->host;
     hello.level = h->level;
+    hello.has_uid = true;
+    hello.uid = l->user.uid;
     hello.forward_to = h->forward_to;
     frame.body_case = HF__CLIENT_FRAME__BODY_HELLO;
     frame.hello = &hello;

@@ -85,6 +85,8 @@ static void on_sweep(uv_timer_t *timer)
     uint64_t now = uv_now(r->hub.loop);
     for (; l != NULL; l = next) {
         next = LIST_NEXT(l, entry);
+        if (l->stuck_ms != 0 && now - l->stuck_ms > SWEEP_MS)
+            user_counts_add_uid(&r->fs->user_counts, r->fs->namer.host, l->user.uid, USER_STALLED);
         if ((!l->greeted && now - l->began_ms > GREETING_MS) ||
             (l->stuck_ms != 0 && now - l->stuck_ms > STUCK_MS))
             proxy_connection_close(l);

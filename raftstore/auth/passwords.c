@@ -179,6 +179,16 @@ bool passwords_match(const struct passwords *passwords, struct bytes name, struc
     return found;
 }
 
+struct bytes passwords_find_name(const struct passwords *passwords, struct bytes name)
+{
+    struct bytes found = bytes_of(NULL, 0);
+    /* Visit every line, so that the time does not reveal which names exist. */
+    for (size_t i = 0; i < passwords->n; i++)
+        if (bytes_equal(passwords->list[i].name, name))
+            found = passwords->list[i].name;
+    return found;
+}
+
 bool passwords_may_verify(const struct passwords *passwords, struct bytes password)
 {
     /* libcrypt would ignore everything after a NUL. */

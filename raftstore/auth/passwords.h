@@ -40,6 +40,9 @@ void passwords_describe(const struct passwords *passwords, struct buf *out);
  * one of its hashes. Fast. */
 bool passwords_match(const struct passwords *passwords, struct bytes name, struct bytes password);
 
+/* Return the file's copy of `name`, or empty if no line has that name. */
+struct bytes passwords_find_name(const struct passwords *passwords, struct bytes name);
+
 /* Return true if `password` may be valid although passwords_match() rejects it, because the file
  * has hashes. The result does not depend on the name, so it does not reveal which names exist. */
 bool passwords_may_verify(const struct passwords *passwords, struct bytes password);

@@ -108,6 +108,7 @@ holdfast_gateway = executable(
     'main.c',
     'config/options.c',
     'server/server.c',
+    'server/http_users.c',
     'api/health.c',
     'api/event_stream.c',
     'api/ui_handler.c',

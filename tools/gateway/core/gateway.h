@@ -21,6 +21,7 @@
 #include "raftstore/client/boot_timer.h"
 #include "raftstore/client/client.h"
 #include "raftstore/client/outage.h"
+#include "raftstore/client/user_report.h"
 #include "raftstore/telemetry/audit.h"
 #include "raftstore/telemetry/otlp.h"
 #include "raftstore/tls/renewal.h"
@@ -65,6 +66,8 @@ struct gateway {
     struct streams *streams;       /* Open server-sent event streams. */
     struct history_queue *history; /* Requests for the history; NULL before the first. */
     struct metrics *metrics;
+    struct user_counts user_counts; /* See server/http_users.h. */
+    struct user_report user_report;
     struct subject_quota *quotas; /* In-flight request counts by subject (http/subject_quota.h). */
     /* Process start time, cached so that the metric is stable; 0 until first read. */
     uint64_t process_start_ns;

@@ -1,7 +1,8 @@
-/* HTTP connection phases, timeouts and suspension.  Private to conn.c and server/server.c. */
+/* HTTP connection phases, timeouts and suspension.  Private to conn.c and server/. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_HTTP_CONN_INTERNAL_H
 #define HOLDFAST_TOOLS_GATEWAY_HTTP_CONN_INTERNAL_H
 
+#include "raftstore/telemetry/user_counts.h"
 #include "tools/gateway/http/conn.h"
 
 #include <bsd/sys/queue.h>
@@ -36,6 +37,7 @@ struct conn {
     bool is_waiter; /* See conn_set_waiting(). */
     /* The connection's timeout was already skipped once, because its socket had unread data. */
     bool spared;
+    struct user_label user; /* See server/http_users.h. */
 };
 TAILQ_HEAD(conn_list, conn);
 

@@ -292,6 +292,7 @@ static void on_guard_closed(void *arg)
     gw->tls = NULL;
     certificate_free_all();
     close_telemetry(gw);
+    user_counts_deinit(&gw->user_counts);
     free(gw->metrics);
     gw->metrics = NULL;
     gw->on_stopped(gw->arg);

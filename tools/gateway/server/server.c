@@ -6,6 +6,7 @@
 #include "tools/gateway/http/conn_internal.h"
 #include "tools/gateway/http/framing.h"
 #include "tools/gateway/http/request.h"
+#include "tools/gateway/server/http_users.h"
 #include "tools/gateway/server/router.h"
 
 #include <errno.h>
@@ -178,6 +179,7 @@ static enum MHD_Result on_head(struct http_request *request,
     if (wrong == NULL && head.memory > HEAD_MEMORY_MAX)
         wrong = "the request headers are too long: the limit is about 24 kB";
     router_head(request, method, wrong);
+    http_users_identify(request);
     request->state = REQUEST_STATE_BODY;
     return wrong != NULL || refuse_body(request) ? queue(request) : MHD_YES;
 }
@@ -249,6 +251,7 @@ static void on_completed(void *cls,
     if (request == NULL)
         return;
     if (request->conn != NULL) {
+        http_users_count(request);
         request->conn->request = NULL;
         conn_phase(request->conn, PHASE_IDLE);
     }
@@ -298,6 +301,12 @@ static void on_ran(void *arg)
     s->n_pieces = 0;
     s->gw->n_runs++;
     conns_ran(&s->conns);
+}
+
+static void on_sample(void *arg)
+{
+    struct server *s = arg;
+    http_users_sample(&s->gw->user_counts, &s->conns);
 }
 
 static void on_sweep(uv_timer_t *timer)
@@ -416,6 +425,7 @@ int server_new(struct gateway *gw, struct server **ret, char **ret_message)
             free(s);
         return rv;
     }
+    user_report_open(&gw->user_report, gw->client, &gw->user_counts, on_sample, s);
     *ret = s;
     return 0;
 }
@@ -473,6 +483,7 @@ void server_close(struct server *s, void (*cb)(void *arg), void *arg)
 {
     s->on_closed = cb;
     s->arg = arg;
+    user_report_close(&s->gw->user_report);
     for (unsigned i = 0; i < PHASES; i++) {
         struct conn *c;
         TAILQ_FOREACH(c, &s->conns.by_phase[i], link) {

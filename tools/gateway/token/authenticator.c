@@ -665,6 +665,16 @@ int authenticator_authenticate(struct authenticator *auth,
     return authenticate(auth, authorization, peer, waiter == NULL, waiter, ret_caller, ret_refusal);
 }
 
+struct bytes authenticator_claimed_user(const struct authenticator *auth, const char *authorization)
+{
+    struct bytes name, password, found = bytes_of(NULL, 0);
+    struct buf sent = BUF_INIT;
+    if (auth->passwords != NULL && passwords_parse_basic(authorization, &sent, &name, &password))
+        found = passwords_find_name(auth->passwords, name);
+    passwords_forget(&sent);
+    return found;
+}
+
 static bool is_valid_token(struct authenticator *a, struct bytes text)
 {
     const struct jwks *keys = a->keys != NULL ? jwks_source_keys(a->keys) : NULL;

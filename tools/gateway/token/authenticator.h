@@ -140,6 +140,11 @@ int authenticator_check_headers(struct authenticator *auth,
                                 struct authenticator_caller **ret_caller,
                                 struct authenticator_refusal *ret_refusal);
 
+/* Return the name in a Basic Authorization header if the password file has it, whether or not the
+ * password is right; otherwise empty.  The result is valid until the next reload. */
+struct bytes authenticator_claimed_user(const struct authenticator *auth,
+                                        const char *authorization);
+
 /* Return true if the current keys or passwords accept an Authorization header that was
  * authenticated earlier. Logs and counts nothing. */
 bool authenticator_still_accepts(struct authenticator *auth, const char *authorization);
