@@ -25,8 +25,9 @@ ca_dep = declare_dependency(link_with: ca_lib, dependencies: tls_dep)
 
 # holdfast
 cli_text_files = files('cli/term/text_width.c', 'cli/core/output.c', 'cli/core/holder.c')
-cli_health_files = files('cli/status/health.c', 'cli/status/wrap.c')
-cli_top_files = files('cli/top/model.c', 'cli/term/keys.c', 'cli/top/render.c', 'cli/top/view.c')
+cli_health_files = files('cli/status/health.c', 'cli/status/quota_check.c', 'cli/status/wrap.c')
+cli_top_files = files('cli/top/model.c', 'cli/term/keys.c', 'cli/top/render.c', 'cli/top/view.c',
+                      'cli/top/top_users.c')
 cli_joining_files = files('cli/setup/join/admission.c', 'cli/setup/join/invitation.c', 'cli/setup/join/join_token.c')
 cli_name_files = files('cli/core/connect.c', 'cli/core/errors.c', 'cli/core/lock_name.c', 'cli/core/wait.c',
                        'cli/core/working_directory.c')

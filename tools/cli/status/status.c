@@ -2,11 +2,13 @@
 #include "tools/cli/status/status.h"
 #include "tools/cli/status/mount_jobs.h"
 #include "tools/cli/status/query_nodes.h"
+#include "tools/cli/status/quota_check.h"
 #include "tools/cli/status/wrap.h"
 
 #include "raftstore/base/json_set.h"
 #include "raftstore/base/text_file.h"
 #include "tools/cli/core/cli.h"
+#include "tools/cli/top/top_users.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -214,6 +216,30 @@ static void status_quotas_print(const Hf__Counts *counts)
                       counts->table_bytes >> 20, counts->table_budget_bytes >> 20);
 }
 
+/* A client is connected to any node, so the top users of the cluster are the sum of all nodes'. */
+static struct top_users top_users_of(const struct nodes_report *s)
+{
+    struct user_counts sum = {0};
+    struct top_users top;
+    for (unsigned i = 0; i < s->n; i++)
+        top_users_add(&sum, s->nodes[i].status);
+    user_counts_top(&sum, &top);
+    user_counts_deinit(&sum);
+    return top;
+}
+
+static void print_top_users(const struct nodes_report *s)
+{
+    struct top_users top = top_users_of(s);
+    for (enum user_measure m = 0; m < USER_MEASURES; m++) {
+        struct buf line = BUF_INIT;
+        top_users_line(&top, m, &line);
+        if (line.size > 0)
+            print_wrapped("%.*s", (int)line.size, (const char *)line.data);
+        buf_deinit(&line);
+    }
+}
+
 /* Return the status as JSON.  The caller keeps its reference to `problems`. */
 static json_t *status_json(const struct cli *cli, const struct nodes_report *s, json_t *problems)
 {
@@ -248,6 +274,8 @@ static json_t *status_json(const struct cli *cli, const struct nodes_report *s, 
         }
         json_set(o, "quotas", status_quotas_json(c));
     }
+    struct top_users users = top_users_of(s);
+    json_set(o, "top_users", top_users_json(&users));
     json_set(o, "nodes", nodes);
     add_mount(cli, o);
     return o;
@@ -339,7 +367,8 @@ static void print_warnings(const json_t *problems)
         const json_t *p = json_array_get(problems, i);
         const char *type = json_string_value(json_object_get(p, "problem"));
         if (strcmp(type, "certificate") == 0 || strcmp(type, "ca") == 0 ||
-            strcmp(type, "crl") == 0 || strcmp(type, "forwarded") == 0)
+            strcmp(type, "crl") == 0 || strcmp(type, "forwarded") == 0 ||
+            strcmp(type, "quota") == 0)
             print_wrapped("warning: %s", json_string_value(json_object_get(p, "text")));
     }
 }
@@ -388,6 +417,7 @@ print_status_text(const struct cli *cli, const struct nodes_report *s, const jso
         print_stale_heading(top);
     if (top->status->counts != NULL)
         print_counts(top->status->counts);
+    print_top_users(s);
     print_mount(cli);
     print_warnings(problems);
     if (health_tables_differ(s))
@@ -415,6 +445,7 @@ int cli_status(struct cli *cli, const struct cli_options *options, int n, char *
         return code;
     int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
     json_t *problems = health_problems(s, now_s, tls_context_periods(cli->tls));
+    quota_check(problems, health_best_node(s)->status->counts);
     struct mount_status mount;
     if (read_mount(cli, &mount))
         health_check_mount(problems, now_s, mount.periods);

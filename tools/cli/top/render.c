@@ -16,8 +16,9 @@
 /* An owner that the client chose is followed by the holder if the WHO column is this wide. */
 #define OWNER_AND_HOLDER_MIN 40u
 /* A long lock name can narrow the WHO and NOTE columns to these widths. */
-#define WHO_MIN  16u
-#define NOTE_MIN 10u
+#define WHO_MIN          16u
+#define NOTE_MIN         10u
+#define USERS_HEIGHT_MIN 12u /* A lower terminal has no room for the top users. */
 
 /* ---- Rows ------------------------------------------------------------------------------------ */
 
@@ -335,6 +336,18 @@ static void widen_lock_column(struct top_frame *p, size_t height)
     }
 }
 
+static void draw_users(struct top_frame *p, size_t width, const struct top_users *users)
+{
+    for (enum user_measure m = 0; users != NULL && m < USER_MEASURES; m++) {
+        struct buf line = BUF_INIT;
+        top_users_line(users, m, &line);
+        if (line.size > 0)
+            draw_text(&p->lines[p->n++], width, "", "%.*s", (int)line.size,
+                      (const char *)line.data);
+        buf_deinit(&line);
+    }
+}
+
 void top_view_draw(struct top_view *v,
                    const struct top_model *b,
                    const struct top_frame_info *info,
@@ -351,6 +364,8 @@ void top_view_draw(struct top_view *v,
         draw_text(&lines[p.n++], width, info->alarm ? REVERSED : "", "%s", info->health);
     if (height > 4)
         draw_counts(&lines[p.n++], width, b, info);
+    if (height >= USERS_HEIGHT_MIN && !v->helping)
+        draw_users(&p, width, info->users);
     if (height > 3) {
         struct buf *out = &lines[p.n++], heading = BUF_INIT;
         for (enum top_column c = 0; c < COLUMNS; c++)
@@ -387,6 +402,18 @@ static bool print_row(void *arg, const struct top_row *row)
     return true;
 }
 
+/* Continue the line of the counters, because scripts skip a fixed number of lines to the table. */
+static void print_users(const struct top_users *users)
+{
+    for (enum user_measure m = 0; users != NULL && m < USER_MEASURES; m++) {
+        struct buf line = BUF_INIT;
+        top_users_line(users, m, &line);
+        if (line.size > 0)
+            (void)printf("   %.*s", (int)line.size, (const char *)line.data);
+        buf_deinit(&line);
+    }
+}
+
 void top_view_print(const struct top_view *v,
                     const struct top_model *b,
                     const struct top_frame_info *info)
@@ -399,8 +426,10 @@ void top_view_print(const struct top_view *v,
                                             {.min_width = 24, .cut = TEXT_CUT_BEFORE_LAST_WORD},
                                             {.min_width = NOTE_MIN, .drop_order = 1}};
     struct table t;
-    (void)printf("%s\nheld: %llu   waiting: %llu\n\n", info->health, (unsigned long long)b->n_held,
+    (void)printf("%s\nheld: %llu   waiting: %llu", info->health, (unsigned long long)b->n_held,
                  (unsigned long long)b->n_waiting);
+    print_users(info->users);
+    (void)printf("\n\n");
     table_init(&t, 6, columns);
     for (size_t i = 0; i < v->n; i++)
         (void)visit_lock(v->order[i], info, SIZE_MAX, print_row, &t);

@@ -46,6 +46,7 @@ struct top {
     uint64_t health_ms;  /* Time of the last health query. */
     uint64_t contact_ms; /* Time of the last contact with the cluster. */
     char health[HEALTH_BYTES];
+    struct top_users users;
     char why[CLIENT_REASON_BYTES]; /* Why the cluster is unreachable, or "". */
     bool alarm;
     bool quit;
@@ -281,8 +282,14 @@ static void update_health(struct top *t, const Hf__QueryReply *q)
 
 static void on_health(void *arg, const struct client_reply *reply)
 {
-    if (reply->status == 0 && reply->query->status != NULL)
-        update_health(arg, reply->query);
+    struct top *t = arg;
+    struct user_counts sum = {0};
+    if (reply->status != 0 || reply->query->status == NULL)
+        return;
+    update_health(t, reply->query);
+    top_users_add(&sum, reply->query->status);
+    user_counts_top(&sum, &t->users);
+    user_counts_deinit(&sum);
 }
 
 static void query_health(struct top *t)
@@ -325,6 +332,7 @@ static struct top_frame_info frame_info(const struct top *t)
         .why = t->why,
         .alarm = t->alarm,
         .reading = !t->listed,
+        .users = &t->users,
     };
 }
 

@@ -4,6 +4,7 @@
 
 #include "tools/cli/term/keys.h"
 #include "tools/cli/top/model.h"
+#include "tools/cli/top/top_users.h"
 
 #include "raftstore/base/buf.h"
 
@@ -17,9 +18,10 @@ struct top_frame_info {
     uint64_t wall_ms;    /* Unix time. */
     uint64_t counted_ms; /* Period that the grant counts cover; at most a minute. */
     const char *health;
-    const char *why; /* Why the cluster is unreachable, or "". */
-    bool alarm;      /* Highlight the health line. */
-    bool reading;    /* The first listing is still incomplete. */
+    const char *why;               /* Why the cluster is unreachable, or "". */
+    bool alarm;                    /* Highlight the health line. */
+    bool reading;                  /* The first listing is still incomplete. */
+    const struct top_users *users; /* NULL = none. */
 };
 
 struct top_view {
