@@ -208,6 +208,12 @@ struct bytes conn_peer(const struct conn *conn)
     return bytes_str("fuzz");
 }
 
+bool conn_has_hung_up(const struct conn *conn)
+{
+    (void)conn;
+    return false;
+}
+
 void conn_set_waiting(struct conn *conn)
 {
     (void)conn;

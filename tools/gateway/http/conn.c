@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
@@ -58,6 +59,12 @@ void conn_set_waiting(struct conn *c)
 {
     c->is_waiter = true;
     set_keepalive(c->fd, WAITER_SILENCE_S);
+}
+
+bool conn_has_hung_up(const struct conn *c)
+{
+    struct pollfd p = {.fd = c->fd, .events = POLLRDHUP};
+    return poll(&p, 1, 0) > 0;
 }
 
 /* Return true if the socket has unread data. */

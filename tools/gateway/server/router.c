@@ -5,6 +5,7 @@
 #include "tools/gateway/codec/lock_id.h"
 #include "tools/gateway/codec/owner_id.h"
 #include "tools/gateway/http/auth.h"
+#include "tools/gateway/http/conn.h"
 #include "tools/gateway/http/cors.h"
 #include "tools/gateway/http/tracing.h"
 
@@ -16,22 +17,23 @@ struct kind {
     void (*handle)(struct http_request *request);
     /* The endpoint needs no authentication and is still served during shutdown. */
     bool open;
+    bool acquires;
 };
 
 #define LOCK_METHODS   "LOCK POST PUT"
 #define UNLOCK_METHODS "UNLOCK DELETE"
 
 static const struct kind kinds[N_ENDPOINTS] = {
-    [ENDPOINT_ACQUIRE] = {"POST", handle_acquire},
-    [ENDPOINT_ACQUIRE_ANY] = {"POST", handle_acquire_any},
-    [ENDPOINT_ACQUIRE_ALL] = {"POST", handle_acquire_all},
+    [ENDPOINT_ACQUIRE] = {"POST", handle_acquire, .acquires = true},
+    [ENDPOINT_ACQUIRE_ANY] = {"POST", handle_acquire_any, .acquires = true},
+    [ENDPOINT_ACQUIRE_ALL] = {"POST", handle_acquire_all, .acquires = true},
     [ENDPOINT_RELEASE] = {"POST", handle_release},
     [ENDPOINT_RENEW] = {"POST", handle_renew},
     [ENDPOINT_WAIT] = {"POST", handle_wait},
     [ENDPOINT_BREAK] = {"POST", handle_break},
-    [ENDPOINT_PRE_REBOOT] = {"POST", handle_pre_reboot},
+    [ENDPOINT_PRE_REBOOT] = {"POST", handle_pre_reboot, .acquires = true},
     [ENDPOINT_STEADY_STATE] = {"POST", handle_steady_state},
-    [ENDPOINT_TERRAFORM_LOCK] = {LOCK_METHODS, handle_terraform_lock},
+    [ENDPOINT_TERRAFORM_LOCK] = {LOCK_METHODS, handle_terraform_lock, .acquires = true},
     [ENDPOINT_TERRAFORM_UNLOCK] = {UNLOCK_METHODS, handle_terraform_unlock},
     [ENDPOINT_SHOW] = {"GET", handle_show},
     [ENDPOINT_LIST] = {"GET", handle_list},
@@ -214,7 +216,11 @@ void router_head(struct http_request *request, const char *method, const char *m
 
 static void handle(struct http_request *request)
 {
-    kinds[request->kind].handle(request);
+    /* After a pause, the sockets hold requests that their clients have abandoned.  Undoing such a
+     * grant fails if the client's retry has renewed it, so the acquire must not start.  The request
+     * is parked without a response, and the server then closes its connection. */
+    if (!kinds[request->kind].acquires || !conn_has_hung_up(request->conn))
+        kinds[request->kind].handle(request);
     buf_deinit(&request->body);
     request->body = BUF_INIT;
 }
