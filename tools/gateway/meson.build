@@ -92,6 +92,7 @@ gateway_call_files = files(
   'compat/terraform.c',
   'api/conflict.c',
   'http/tracing.c',
+  'http/upkeep.c',
 )
 
 holdfast_gateway = executable(

@@ -5,6 +5,7 @@
 #include "tools/gateway/codec/json_write.h"
 #include "tools/gateway/codec/owner_id.h"
 #include "tools/gateway/codec/query_string.h"
+#include "tools/gateway/http/upkeep.h"
 
 #include <string.h>
 
@@ -65,7 +66,7 @@ bool hold_excludes(const Hf__Hold *h, uint32_t mode, uint32_t limit)
 
 bool add_validity(struct buf *o, const struct http_request *request, uint64_t deadline_boot_ns)
 {
-    uint64_t now = clock_boot_ns(clock_system());
+    uint64_t now = upkeep_send_time_ns(request);
     /* Treat a lease with under 1 ms left as expired, because the response counts milliseconds. */
     if (deadline_boot_ns < now + NS_PER_MS)
         return false;

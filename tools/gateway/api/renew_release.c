@@ -26,6 +26,7 @@
 #include "tools/gateway/codec/json_write.h"
 #include "tools/gateway/codec/owner_id.h"
 #include "tools/gateway/http/auth.h"
+#include "tools/gateway/http/upkeep.h"
 
 #include <stdlib.h>
 
@@ -241,6 +242,7 @@ static void on_shown(void *arg, const struct client_reply *reply)
 static void respond_done(struct hold_op *x, const struct client_result *r)
 {
     struct buf o = json_begin();
+    upkeep_succeeded(x->request, buf_bytes(&x->owner), buf_bytes(&x->path), x->token);
     json_add_bool(&o, x->renew ? "renewed" : "released", true);
     if (x->renew) {
         /* After a lock is renamed, the result still carries its original fencing token.  Report the

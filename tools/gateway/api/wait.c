@@ -15,6 +15,7 @@
 #include "tools/gateway/api/handlers.h"
 #include "tools/gateway/codec/json_write.h"
 #include "tools/gateway/codec/owner_id.h"
+#include "tools/gateway/http/upkeep.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -101,10 +102,12 @@ static void poll_free(struct wait_poll *p)
 static void respond(struct wait_poll *p, const uint64_t *tickets, size_t n_tickets)
 {
     struct buf o = json_begin();
-    if (p->session_id != 0)
+    if (p->session_id != 0) {
+        upkeep_succeeded(p->request, buf_bytes(&p->wait_id), bytes_str(""), p->cursor);
         add_generation(&o, p->session_id);
-    else
+    } else {
         json_add_null(&o, "generation");
+    }
     json_open_list(&o, "ready");
     for (size_t i = 0; i < n_tickets; i++)
         json_add_u64(&o, NULL, tickets[i]);
@@ -208,12 +211,14 @@ void handle_wait(struct http_request *request)
     if (!request_body_parse(request, FIELD_BIT(FIELD_WAIT_ID),
                             FIELD_BIT(FIELD_WAIT) | FIELD_BIT(FIELD_CURSOR), &f))
         return;
+    /* Beyond its subject's share, a poll renews the wait lease but keeps no connection open. */
+    bool may_park = !gw->draining && (request->quota != NULL || gw->options->no_auth);
     struct wait_poll *p = xmalloc(sizeof *p);
     *p = (struct wait_poll){
         .gw = gw,
         .request = request,
         .timeout = {.cb = on_timeout, .arg = p},
-        .wait_ms = gw->draining ? 0 : MIN(f.wait_ms, gw->options->wait_max_ms),
+        .wait_ms = may_park ? MIN(f.wait_ms, gw->options->wait_max_ms) : 0,
         .cursor = f.cursor,
         .is_sent = true,
         .may_wait = true,

@@ -21,6 +21,7 @@
 #include "tools/gateway/codec/owner_id.h"
 #include "tools/gateway/compat/terraform_lock_info.h"
 #include "tools/gateway/http/auth.h"
+#include "tools/gateway/http/upkeep.h"
 
 /* Respond with the holder in Terraform's LockInfo format.  Terraform displays only the ID, so if
  * there is no holder, the ID carries the error message. */
@@ -93,7 +94,9 @@ static void respond_unlocked(struct http_request *request,
                              const char *why)
 {
     struct bytes lock_id = buf_bytes(&request->lock_id);
-    if (p == &PROBLEM_OTHER_SUBJECT && auth_permits(request, POLICY_BREAK, lock_id)) {
+    if (p == &PROBLEM_OTHER_SUBJECT && request->upkeep != NULL) {
+        upkeep_refuse(request); /* Only a release is served beyond the limits, not a break. */
+    } else if (p == &PROBLEM_OTHER_SUBJECT && auth_permits(request, POLICY_BREAK, lock_id)) {
         break_begin(request, lock_id, WIRE_SHOWN_TOKEN(holder),
                     bytes_str("unlocked by Terraform's protocol"));
     } else if (p == &PROBLEM_OTHER_SUBJECT) {

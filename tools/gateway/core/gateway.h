@@ -39,6 +39,7 @@ struct acquire;
 struct acquire_any;
 struct authenticator;
 struct metrics;
+struct rate_table;
 struct server;
 struct subject_quota;
 struct history_queue;
@@ -69,6 +70,7 @@ struct gateway {
     struct user_counts user_counts; /* See server/http_users.h. */
     struct user_report user_report;
     struct subject_quota *quotas; /* In-flight request counts by subject (http/subject_quota.h). */
+    struct rate_table *upkeep_rates; /* Detects loops (http/upkeep.h); NULL until it is needed. */
     /* Process start time, cached so that the metric is stable; 0 until first read. */
     uint64_t process_start_ns;
     struct audit *audit;  /* NULL if the audit log is disabled. */

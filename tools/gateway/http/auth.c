@@ -4,6 +4,7 @@
 #include "raftstore/base/log.h"
 #include "tools/gateway/http/conn.h"
 #include "tools/gateway/http/subject_quota.h"
+#include "tools/gateway/http/upkeep.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -105,7 +106,8 @@ static void refuse(struct http_request *request,
         request_header(request, "WWW-Authenticate", "%s", r->challenge);
     if (r->retry_after_s != 0)
         request_header(request, "Retry-After", "%llu", (unsigned long long)r->retry_after_s);
-    if (r->status == 401 || r->status == 403)
+    /* The client gets 429 for a hidden login, and the audit log records no 429. */
+    if ((r->status == 401 && !upkeep_hides_login(request)) || r->status == 403)
         auth_audit_denial(request, what, lock_id, r->reason[0] != '\0' ? r->reason : r->detail);
     bool has_list = request->kind == ENDPOINT_ACQUIRE_ANY || request->kind == ENDPOINT_ACQUIRE_ALL;
     if (r->status == 403 && has_list && lock_id.size > 0)
@@ -190,20 +192,60 @@ static void on_gone(struct http_request *request)
     e->request = NULL;
 }
 
+/* Count the request against its subject's limits.  Returns false after sending an error response. */
+static bool admit_subject(struct http_request *request)
+{
+    struct gateway *gw = request->gw;
+    struct authenticator_refusal refusal;
+    bool is_admitted =
+        authenticator_take_subject(gw->guard, request->caller,
+                                   &request->rates[REQUEST_RATE_SUBJECT], &refusal) ||
+        upkeep_excuse(request, &refusal);
+    if (is_admitted && !subject_quota_acquire(gw, request_subject(request), &request->quota)) {
+        refusal = (struct authenticator_refusal){
+            .status = 429,
+            .detail = "too many concurrent requests: this subject already uses half of this "
+                      "gateway's connections; retry later",
+            .retry_after_s = 1,
+        };
+        is_admitted = upkeep_excuse(request, &refusal);
+    }
+    if (!is_admitted)
+        refuse(request, &refusal, endpoint_name(request->kind), buf_bytes(&request->lock_id));
+    return is_admitted;
+}
+
+/* Return true if the request is excused from the limit on failed logins of its address. */
+static bool excuse_login(struct http_request *request, const struct authenticator_refusal *refusal)
+{
+    return refusal->failed.limit != 0 && upkeep_excuse(request, refusal);
+}
+
+static int check_credentials(struct http_request *request,
+                             struct jwks_waiter *waiter,
+                             struct authenticator_refusal *ret_refusal)
+{
+    /* The authenticator does not limit the failed logins of an unknown address. */
+    struct bytes peer = upkeep_hides_login(request) ? bytes_str("") : conn_peer(request->conn);
+    return authenticator_authenticate(request->gw->guard,
+                                      header(request, MHD_HTTP_HEADER_AUTHORIZATION), peer, waiter,
+                                      &request->caller, ret_refusal);
+}
+
 static void authenticate(struct http_request *request,
                          struct keys_wait *again,
                          void (*next)(struct http_request *request))
 {
-    struct gateway *gw = request->gw;
     struct authenticator_refusal refusal;
     int rv = 0;
     if (request->caller == NULL) {
         struct keys_wait *e = again == NULL ? xcalloc(1, sizeof *e) : NULL;
+        struct jwks_waiter *waiter = e != NULL ? &e->waiter : NULL;
         if (e != NULL)
             *e = (struct keys_wait){.waiter = {.fn = on_keys}, .request = request, .next = next};
-        rv = authenticator_authenticate(gw->guard, header(request, MHD_HTTP_HEADER_AUTHORIZATION),
-                                        conn_peer(request->conn), e != NULL ? &e->waiter : NULL,
-                                        &request->caller, &refusal);
+        rv = check_credentials(request, waiter, &refusal);
+        if (rv > 0 && excuse_login(request, &refusal))
+            rv = check_credentials(request, waiter, &refusal);
         if (rv == -EAGAIN) {
             request->op = e;
             request->on_gone = on_gone;
@@ -211,20 +253,10 @@ static void authenticate(struct http_request *request,
         }
         free(e);
     }
-    if (rv != 0 || !authenticator_take_subject(gw->guard, request->caller,
-                                               &request->rates[REQUEST_RATE_SUBJECT], &refusal)) {
+    if (rv != 0)
         refuse(request, &refusal, endpoint_name(request->kind), buf_bytes(&request->lock_id));
-    } else if (!subject_quota_acquire(gw, request_subject(request), &request->quota)) {
-        refusal = (struct authenticator_refusal){
-            .status = 429,
-            .detail = "too many concurrent requests: this subject already uses half of this "
-                      "gateway's connections; retry later",
-            .retry_after_s = 1,
-        };
-        refuse(request, &refusal, endpoint_name(request->kind), buf_bytes(&request->lock_id));
-    } else {
+    else if (admit_subject(request))
         next(request);
-    }
 }
 
 static void on_keys(struct jwks_waiter *waiter)
@@ -245,7 +277,7 @@ void auth_precheck(struct http_request *request)
     int rv = authenticator_check_headers(request->gw->guard,
                                          header(request, MHD_HTTP_HEADER_AUTHORIZATION),
                                          conn_peer(request->conn), &request->caller, &refusal);
-    if (rv > 0)
+    if (rv > 0 && !excuse_login(request, &refusal))
         refuse(request, &refusal, endpoint_name(request->kind), buf_bytes(&request->lock_id));
 }
 
@@ -284,7 +316,8 @@ bool auth_require_change(struct http_request *request, struct bytes lock_id, str
 {
     struct authenticator_refusal refusal;
     if (!authenticator_take_owner(request->gw->guard, request->caller, owner_id,
-                                  &request->rates[REQUEST_RATE_OWNER], &refusal)) {
+                                  &request->rates[REQUEST_RATE_OWNER], &refusal) &&
+        !upkeep_excuse(request, &refusal)) {
         refuse(request, &refusal, NULL, lock_id);
         return false;
     }

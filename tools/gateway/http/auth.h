@@ -29,7 +29,7 @@ void auth_precheck(struct http_request *request);
 
 /* Authenticate the request if necessary, charge the subject's rate limit, and call `next` once,
  * either immediately or after a JWKS refresh.  If the request is rejected, send the error response
- * instead. */
+ * instead.  Renewals, releases and polls are served beyond the limits (http/upkeep.h). */
 void auth_admit(struct http_request *request, void (*next)(struct http_request *request));
 
 /* Return true if the credentials of an admitted request are still valid.  Sends no response. */

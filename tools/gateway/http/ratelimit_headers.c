@@ -1,6 +1,7 @@
 #include "tools/gateway/http/ratelimit_headers.h"
 
 #include "raftstore/base/clock.h"
+#include "tools/gateway/http/upkeep.h"
 
 #include <stdio.h>
 
@@ -38,7 +39,8 @@ static bool applies(const struct http_request *request, unsigned rate)
 {
     if (rate == REQUEST_RATE_ADDRESS || request->rates[rate].limit != 0)
         return request->rates[rate].limit != 0;
-    return request->caller != NULL && limit_of(request->gw->options, rate)->number != 0;
+    return request->caller != NULL && !upkeep_hides_login(request) &&
+           limit_of(request->gw->options, rate)->number != 0;
 }
 
 static void add_lists(const struct http_request *request, struct MHD_Response *response)

@@ -7,6 +7,7 @@
 #include "tools/gateway/http/ratelimit_headers.h"
 #include "tools/gateway/http/subject_quota.h"
 #include "tools/gateway/http/tracing.h"
+#include "tools/gateway/http/upkeep.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -26,6 +27,7 @@ void request_destroy(struct http_request *request)
     for (unsigned i = 0; i < request->n_headers; i++)
         free(request->headers[i].value);
     buf_deinit(&request->lock_id);
+    upkeep_free(request);
     buf_deinit(&request->body);
     subject_quota_release(request->gw, request->quota);
     authenticator_caller_unref(request->caller);
@@ -110,6 +112,8 @@ void request_respond_text(struct http_request *request,
     struct buf taken = *text;
     *text = BUF_INIT;
     done(request);
+    if (upkeep_withhold(request, status, type, &taken))
+        return;
     respond(request, status, type,
             MHD_create_response_from_buffer(taken.size, taken.data, MHD_RESPMEM_MUST_FREE));
 }

@@ -48,6 +48,7 @@ struct request_header {
 };
 
 struct conn;
+struct upkeep;
 
 /* The rate limits that can apply to a request. */
 enum request_rate { REQUEST_RATE_SUBJECT, REQUEST_RATE_OWNER, REQUEST_RATE_ADDRESS, REQUEST_RATES };
@@ -68,6 +69,8 @@ struct http_request {
     struct authenticator_caller *caller;
     /* Counter of the subject's in-flight requests; NULL unless this request is counted in it. */
     struct subject_quota *quota;
+    /* NULL unless the request is served although it exceeds a limit (http/upkeep.h). */
+    struct upkeep *upkeep;
     struct trace_context trace; /* Trace context passed on to cluster requests. */
     struct span *span;          /* NULL if the span is not recorded or has ended. */
     /* State of each rate limit, for the RateLimit response headers.  `limit` is 0 if the request

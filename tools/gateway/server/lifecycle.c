@@ -292,6 +292,7 @@ static void on_guard_closed(void *arg)
     gw->tls = NULL;
     certificate_free_all();
     close_telemetry(gw);
+    rate_table_free(gw->upkeep_rates);
     user_counts_deinit(&gw->user_counts);
     free(gw->metrics);
     gw->metrics = NULL;
