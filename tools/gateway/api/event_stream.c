@@ -14,6 +14,7 @@
 #include "tools/gateway/codec/query_string.h"
 #include "tools/gateway/http/auth.h"
 #include "tools/gateway/http/conn.h"
+#include "tools/gateway/http/subject_quota.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -777,7 +778,16 @@ void handle_events(struct http_request *request)
         buf_deinit(&prefix);
         return;
     }
-    int rv = ss->n < request->gw->options->connections_max / 2 ? open_client(ss) : -EBUSY;
+    request->is_stream = subject_quota_acquire_stream(ss->gw, request->quota);
+    if (!request->is_stream) {
+        request_header(request, "Retry-After", "1");
+        problem_respond(request, &PROBLEM_RATE,
+                        "cannot open an event stream: this subject already has a quarter of this "
+                        "gateway's streams; close unused ones, or raise --connections-max");
+        buf_deinit(&prefix);
+        return;
+    }
+    int rv = ss->n < gateway_streams_max(ss->gw) ? open_client(ss) : -EBUSY;
     if (rv < 0) {
         problem_respond_errno(request, rv);
         buf_deinit(&prefix);

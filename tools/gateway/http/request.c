@@ -29,7 +29,7 @@ void request_destroy(struct http_request *request)
     buf_deinit(&request->lock_id);
     upkeep_free(request);
     buf_deinit(&request->body);
-    subject_quota_release(request->gw, request->quota);
+    subject_quota_release(request->gw, request->quota, request->is_stream);
     authenticator_caller_unref(request->caller);
     free(request->uri);
     free(request);

@@ -69,6 +69,7 @@ struct http_request {
     struct authenticator_caller *caller;
     /* Counter of the subject's in-flight requests; NULL unless this request is counted in it. */
     struct subject_quota *quota;
+    bool is_stream; /* The request is also counted as an event stream in `quota`. */
     /* NULL unless the request is served although it exceeds a limit (http/upkeep.h). */
     struct upkeep *upkeep;
     struct trace_context trace; /* Trace context passed on to cluster requests. */

@@ -7,6 +7,7 @@ struct subject_quota {
     UT_hash_handle hh;
     /* Number of this subject's requests in flight.  The entry is freed when it drops to 0. */
     unsigned n;
+    unsigned n_streams;
     /* The authenticated subject, NUL-terminated; the hash table key. */
     char subject[];
 };
@@ -32,9 +33,22 @@ bool subject_quota_acquire(struct gateway *gw,
     return true;
 }
 
-void subject_quota_release(struct gateway *gw, struct subject_quota *s)
+bool subject_quota_acquire_stream(const struct gateway *gw, struct subject_quota *s)
 {
-    if (s == NULL || --s->n > 0)
+    if (s == NULL)
+        return true;
+    if (s->n_streams >= gateway_streams_max(gw) / 4)
+        return false;
+    s->n_streams++;
+    return true;
+}
+
+void subject_quota_release(struct gateway *gw, struct subject_quota *s, bool is_stream)
+{
+    if (s == NULL)
+        return;
+    s->n_streams -= is_stream;
+    if (--s->n > 0)
         return;
     HASH_DEL(gw->quotas, s);
     free(s);
