@@ -15,6 +15,8 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#define DESCRIPTORS_RESERVED 128 /* Descriptors reserved for uses other than connections. */
+
 struct process {
     uv_loop_t loop;
     struct gateway gateway;
@@ -67,6 +69,17 @@ static void raise_descriptor_limit(void)
                  (unsigned long long)limit.rlim_cur);
 }
 
+/* Return the connection limit: `wanted`, reduced if necessary to fit RLIMIT_NOFILE. */
+static unsigned connections_max(unsigned wanted)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) < 0 || limit.rlim_cur == RLIM_INFINITY)
+        return wanted;
+    rlim_t room = limit.rlim_cur > 2 * DESCRIPTORS_RESERVED ? limit.rlim_cur - DESCRIPTORS_RESERVED
+                                                            : limit.rlim_cur / 2;
+    return room < wanted ? (unsigned)room : wanted;
+}
+
 int main(int argc, char **argv)
 {
     static struct process p;
@@ -82,6 +95,7 @@ int main(int argc, char **argv)
     }
     (void)signal(SIGPIPE, SIG_IGN); /* Make writes to a closed socket fail with EPIPE. */
     raise_descriptor_limit();
+    p.options.connections_max = connections_max(p.options.connections_max);
     int rv = uv_loop_init(&p.loop);
     if (rv < 0) {
         LOG_ERROR("cannot start", "why=%s", log_quote(bytes_str(uv_strerror(rv))));

@@ -16,6 +16,7 @@
 
 #define DRAIN_QUIET_MS 1000
 #define PARK_IDLE_MS   500
+#define EVICT_GRACE_MS 5000
 /* Limit on parked (suspended) connections: libmicrohttpd scans all of them to resume one. */
 #define PARKED_MAX 512u
 /* Suspended connections that one MHD_run() closes.  Thousands of clients can disconnect together. */
@@ -74,23 +75,39 @@ static bool has_unread_data(const struct conn *c)
     return ioctl(c->fd, FIONREAD, &n) == 0 && n > 0;
 }
 
-/* Near the connection limit, evict one connection: preferably one that has sent nothing, then an
- * idle one, then the slowest.  A connection whose request is being handled is never evicted. */
-static void make_room(struct conns *cs)
+/* Return the connection that has been in a phase for longest and can be evicted, or NULL. */
+static struct conn *oldest_evictable(struct conns *cs, enum phase phase)
 {
     struct conn *c;
+    TAILQ_FOREACH(c, &cs->by_phase[phase], link) {
+        if (!c->shut && !has_unread_data(c))
+            return c;
+    }
+    return NULL;
+}
+
+/* Near the connection limit, evict one connection: preferably one that has sent nothing, then an
+ * idle one, then the slowest.  A connection whose request is being handled is never evicted.
+ *
+ * Among connections that entered their phase within EVICT_GRACE_MS, only age counts.  Otherwise a
+ * client that leaks idle connections would evict each new one before its first request arrives. */
+static void make_room(struct conns *cs)
+{
+    static const enum phase order[] = {PHASE_FRESH, PHASE_IDLE, PHASE_BODY, PHASE_RESPONDING};
+    struct conn *victim = NULL;
     if (cs->n < cs->n_max - cs->n_max / 16)
         return;
-    static const enum phase order[] = {PHASE_FRESH, PHASE_IDLE, PHASE_BODY, PHASE_RESPONDING};
     for (unsigned i = 0; i < sizeof order / sizeof order[0]; i++) {
-        TAILQ_FOREACH(c, &cs->by_phase[order[i]], link) {
-            if (c->shut || has_unread_data(c))
-                continue;
-            cs->metrics->evicted++;
-            conn_shut(c);
-            return;
-        }
+        struct conn *c = oldest_evictable(cs, order[i]);
+        if (c != NULL && (victim == NULL || c->since_ms < victim->since_ms))
+            victim = c;
+        if (victim != NULL && uv_now(cs->loop) - victim->since_ms >= EVICT_GRACE_MS)
+            break;
     }
+    if (victim == NULL)
+        return;
+    cs->metrics->evicted++;
+    conn_shut(victim);
 }
 
 /* Record the peer address for rate limiting.  IPv6 addresses are reduced to the /64 prefix, because
@@ -224,6 +241,9 @@ void conns_sweep(struct conns *cs)
     struct conn *c;
     uint64_t now = uv_now(cs->loop);
     wake_old(cs, now);
+    /* At the limit, libmicrohttpd accepts no connection, so conn_open() cannot make room. */
+    if (cs->n >= cs->n_max)
+        make_room(cs);
     for (unsigned i = 0; i < PHASES; i++) {
         TAILQ_FOREACH(c, &cs->by_phase[i], link) {
             if (cs->limit_ms[i] == UINT64_MAX || now - c->since_ms < cs->limit_ms[i])

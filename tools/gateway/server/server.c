@@ -15,7 +15,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #define SWEEP_MS       500
@@ -32,9 +31,8 @@
  * headers that browsers and proxies add. */
 #define CONNECTION_MEMORY ((size_t)32768)
 /* Maximum memory for the request line and headers.  Leaves room for the response headers. */
-#define HEAD_MEMORY_MAX      (CONNECTION_MEMORY - 4096)
-#define FIELD_MEMORY         ((size_t)64) /* libmicrohttpd's overhead per header. */
-#define DESCRIPTORS_RESERVED 128 /* Descriptors reserved for uses other than connections. */
+#define HEAD_MEMORY_MAX (CONNECTION_MEMORY - 4096)
+#define FIELD_MEMORY    ((size_t)64) /* libmicrohttpd's overhead per header. */
 /* TLS 1.2 is enabled for proxies: by default nginx offers no later version to an upstream server.
  */
 #define TLS_PRIORITIES                                                                             \
@@ -321,17 +319,6 @@ static void on_sweep(uv_timer_t *timer)
 
 /* ---- Start and stop ---------------------------------------------------------------------- */
 
-/* Return the connection limit: `wanted`, reduced if necessary to fit RLIMIT_NOFILE. */
-static unsigned connections_max(unsigned wanted)
-{
-    struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) < 0 || limit.rlim_cur == RLIM_INFINITY)
-        return wanted;
-    rlim_t room = limit.rlim_cur > 2 * DESCRIPTORS_RESERVED ? limit.rlim_cur - DESCRIPTORS_RESERVED
-                                                            : limit.rlim_cur / 2;
-    return room < wanted ? (unsigned)room : wanted;
-}
-
 static int start_mhd(struct server *s, const struct options *o, char **ret_message)
 {
     unsigned flags = MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_ERROR_LOG;
@@ -398,8 +385,7 @@ int server_new(struct gateway *gw, struct server **ret, char **ret_message)
     s->gw = gw;
     s->fd = -1;
     TAILQ_INIT(&s->large);
-    conns_init(&s->conns, gw->loop, gw->metrics, connections_max(o->connections_max),
-               o->idle_timeout_ms);
+    conns_init(&s->conns, gw->loop, gw->metrics, o->connections_max, o->idle_timeout_ms);
     s->conns.tls = o->tls_cert != NULL;
     s->conns.on_hang_up = request_abort;
     s->conns.on_work = on_work;
