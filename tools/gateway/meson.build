@@ -82,6 +82,7 @@ gateway_call_files = files(
   'codec/json_read.c',
   'codec/json_write.c',
   'api/history.c',
+  'core/fair_queue.c',
   'api/list.c',
   'http/problem.c',
   'http/ratelimit_headers.c',

@@ -2,7 +2,8 @@
  *
  * A node stops a search when its connection closes, and has no other way to cancel one.  These
  * queries therefore have their own cluster client, which sends one at a time and is closed to abandon
- * it.  A node also searches for one query at a time, so the queue adds little delay. */
+ * it.  A node also searches for one query at a time, so the queue adds little delay.
+ * Subjects take turns. */
 #include "raftstore/base/duration.h"
 #include "raftstore/base/version.h"
 #include "raftstore/base/wall_time.h"
@@ -26,9 +27,9 @@ static const struct problem unreadable = {500, "history-unavailable",
                                           "The history cannot be read now"};
 
 struct history_request {
+    struct fair_entry entry;
     struct http_request *request; /* NULL after the client disconnects. */
-    TAILQ_ENTRY(history_request) link;
-    uint64_t deadline_boot_ns; /* For the next page. */
+    uint64_t deadline_boot_ns;    /* For the next page. */
     Hf__Query query;
     struct buf path, find;
     struct wall_time since, until, at;
@@ -40,7 +41,7 @@ struct history_queue {
     struct gateway *gw;
     struct client *client; /* NULL until it is needed. */
     struct history_request *in_flight;
-    TAILQ_HEAD(, history_request) waiting;
+    struct fair_queue waiting;
 };
 
 static const char *parse_time(struct bytes value, struct wall_time *ret)
@@ -279,12 +280,11 @@ static int query_page(struct history_queue *q, struct history_request *h)
                                (h->deadline_boot_ns - now_ns) / NS_PER_MS, false, on_page, h);
 }
 
-/* Deadlines increase along the queue, so the waiting requests need no timers. */
+/* Each query ends by its deadline, so the waiting requests need no timers. */
 static void send_next(struct history_queue *q)
 {
     struct history_request *h;
-    while (q->in_flight == NULL && (h = TAILQ_FIRST(&q->waiting)) != NULL) {
-        TAILQ_REMOVE(&q->waiting, h, link);
+    while (q->in_flight == NULL && (h = (void *)fair_queue_take(&q->waiting)) != NULL) {
         int rv = query_page(q, h);
         if (rv == 0) {
             q->in_flight = h;
@@ -304,7 +304,7 @@ static void on_gone(struct http_request *request)
         close_client(q);
         send_next(q);
     } else {
-        TAILQ_REMOVE(&q->waiting, h, link);
+        fair_queue_remove(&q->waiting, &h->entry);
         history_request_free(h);
     }
 }
@@ -315,12 +315,11 @@ static void enqueue(struct history_request *h)
     if (gw->history == NULL) {
         gw->history = xcalloc(1, sizeof *gw->history);
         gw->history->gw = gw;
-        TAILQ_INIT(&gw->history->waiting);
     }
     h->deadline_boot_ns = clock_boot_ns(clock_system()) + gw->options->timeout_ms * NS_PER_MS;
     h->request->op = h;
     h->request->on_gone = on_gone;
-    TAILQ_INSERT_TAIL(&gw->history->waiting, h, link);
+    fair_queue_add(&gw->history->waiting, &h->entry, request_subject(h->request), false);
     send_next(gw->history);
 }
 

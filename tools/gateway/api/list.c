@@ -1,4 +1,7 @@
-/* GET /locks: lists the locks that the client may read, with pagination. */
+/* GET /locks: lists the locks that the client may read, with pagination.
+ *
+ * A page occupies the event loops of the leader and the gateway, and locks wait meanwhile.  The
+ * gateway therefore queries small pages, one at a time, and subjects take turns. */
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/handlers.h"
 #include "tools/gateway/api/lock_query.h"
@@ -7,13 +10,17 @@
 #include "tools/gateway/codec/query_string.h"
 #include "tools/gateway/http/auth.h"
 
+#include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 /* Maximum number of pages fetched from the cluster for one GET /locks response.  If no readable
  * lock has been found yet, fetching continues beyond this limit until the request times out. */
-#define PAGES_MAX 16u
+#define PAGES_MAX        160u
+#define PAGE_ENTRIES_MAX 100u
 
 struct list {
+    struct fair_entry entry; /* In gateway.lists, unless `is_sent`. */
     struct gateway *gw;
     struct http_request *request; /* NULL after the client disconnects. */
     struct buf locks, files;      /* JSON array elements: held locks, and unlocked small files. */
@@ -26,6 +33,8 @@ struct list {
     struct buf shown;
     /* CLOCK_BOOTTIME deadline for finding the first lock that the client may read. */
     uint64_t end_ns;
+    uint64_t page_end_ns; /* CLOCK_BOOTTIME deadline for the next page. */
+    bool is_sent;
     /* Some entries were filtered out, so query the cluster with the maximum page size. */
     bool hides;
     unsigned n_pages;
@@ -45,20 +54,50 @@ static void on_list_gone(struct http_request *request)
 {
     struct list *l = request->op;
     l->request = NULL;
+    if (l->is_sent)
+        return;
+    fair_queue_remove(&l->gw->lists, &l->entry);
+    list_free(l);
 }
 
 static void on_page(void *arg, const struct client_reply *reply);
 
 static int query_page(struct list *l)
 {
+    uint64_t timeout_ms = wait_left_ms(l->page_end_ns);
+    if (timeout_ms == 0)
+        return client_in_touch(l->gw->client) ? -EBUSY : -ETIMEDOUT;
     Hf__Query q = query_for_clients(l->gw, HF__QUERY__WHAT__LIST_PREFIX);
     q.path = pack_binary(buf_bytes(&l->query.prefix));
     q.after = pack_binary(buf_bytes(&l->query.after));
-    q.limit = l->hides ? LIST_LIMIT_MAX : (uint32_t)(l->query.limit - l->n_listed);
+    q.limit =
+        l->hides ? PAGE_ENTRIES_MAX : (uint32_t)MIN(l->query.limit - l->n_listed, PAGE_ENTRIES_MAX);
     q.brief = true;
     l->n_pages++;
-    return client_query_traced(l->gw->client, &q, &l->request->trace, l->gw->options->timeout_ms,
-                               false, on_page, l);
+    return client_query_traced(l->gw->client, &q, &l->request->trace, timeout_ms, false, on_page,
+                               l);
+}
+
+/* Each query ends by its deadline, so the waiting listings need no timers. */
+static void send_next(struct gateway *gw)
+{
+    struct list *l;
+    while (!gw->is_listing && (l = (void *)fair_queue_take(&gw->lists)) != NULL) {
+        int rv = query_page(l);
+        gw->is_listing = l->is_sent = rv == 0;
+        if (rv < 0) {
+            problem_respond_errno(l->request, rv);
+            list_free(l);
+        }
+    }
+}
+
+/* A listing that has started goes first, so that a subject has only one partial response. */
+static void enqueue(struct list *l)
+{
+    l->is_sent = false;
+    l->page_end_ns = clock_boot_ns(clock_system()) + l->gw->options->timeout_ms * NS_PER_MS;
+    fair_queue_add(&l->gw->lists, &l->entry, request_subject(l->request), l->n_pages > 0);
 }
 
 static void respond_list(struct list *l, bool more)
@@ -125,31 +164,35 @@ static bool add_page(struct list *l, const Hf__QueryReply *page)
     return page->more;
 }
 
-static void on_page(void *arg, const struct client_reply *reply)
+/* Respond, or queue the listing for its next page.  Returns true if it is finished. */
+static bool handle_page(struct list *l, const struct client_reply *reply)
 {
-    struct list *l = arg;
-    if (l->request == NULL) {
-        list_free(l);
-        return;
-    }
-    int rv = reply->status;
-    bool more = rv == 0 && add_page(l, reply->query);
+    bool more = reply->status == 0 && add_page(l, reply->query);
     size_t n = l->n_listed;
     bool late = n == 0 && clock_boot_ns(clock_system()) >= l->end_ns;
     if (more && n < l->query.limit && (n == 0 ? !late : l->n_pages < PAGES_MAX)) {
-        rv = query_page(l);
-        if (rv == 0)
-            return;
+        enqueue(l);
+        return false;
     }
-    if (rv < 0)
-        problem_respond_errno(l->request, rv);
+    if (reply->status < 0)
+        problem_respond_errno(l->request, reply->status);
     else if (more && n == 0)
         problem_respond(
             l->request, &PROBLEM_BUSY,
             "the listing timed out before reaching a lock that you may read: specify a prefix");
     else
         respond_list(l, more);
-    list_free(l);
+    return true;
+}
+
+static void on_page(void *arg, const struct client_reply *reply)
+{
+    struct list *l = arg;
+    struct gateway *gw = l->gw;
+    gw->is_listing = false;
+    if (l->request == NULL || handle_page(l, reply))
+        list_free(l);
+    send_next(gw);
 }
 
 void handle_list(struct http_request *request)
@@ -159,15 +202,13 @@ void handle_list(struct http_request *request)
     l->request = request;
     l->end_ns = request->boot_ns + request->gw->options->timeout_ms * NS_PER_MS;
     const char *error = list_query_parse(request->query, &l->query);
-    int rv = error == NULL ? query_page(l) : 0;
-    if (error != NULL)
+    if (error != NULL) {
         problem_respond(request, &PROBLEM_BAD_REQUEST, "%s", error);
-    else if (rv < 0)
-        problem_respond_errno(request, rv);
-    if (error != NULL || rv < 0) {
         list_free(l);
         return;
     }
     request->op = l;
     request->on_gone = on_list_gone;
+    enqueue(l);
+    send_next(request->gw);
 }

@@ -26,6 +26,7 @@
 #include "raftstore/telemetry/otlp.h"
 #include "raftstore/tls/renewal.h"
 #include "tools/gateway/config/options.h"
+#include "tools/gateway/core/fair_queue.h"
 #include "tools/gateway/core/grant_cache.h"
 
 #include <bsd/sys/queue.h>
@@ -67,6 +68,8 @@ struct gateway {
     struct streams *streams;       /* Open server-sent event streams. */
     struct history_queue *history; /* Requests for the history; NULL before the first. */
     struct metrics *metrics;
+    struct fair_queue lists;        /* Listings that wait to query their next page (api/list.c). */
+    bool is_listing;                /* The query for a page of a listing is in flight. */
     struct user_counts user_counts; /* See server/http_users.h. */
     struct user_report user_report;
     struct subject_quota *quotas; /* In-flight request counts by subject (http/subject_quota.h). */
