@@ -244,6 +244,11 @@ void password_attempt_verify(struct password_attempt *attempt)
             attempt->matched = hash;
 }
 
+struct bytes password_attempt_name(const struct password_attempt *attempt)
+{
+    return buf_bytes(&attempt->name);
+}
+
 bool password_attempt_equal(const struct password_attempt *a, const struct password_attempt *b)
 {
     return bytes_equal(view(&a->name), view(&b->name)) &&

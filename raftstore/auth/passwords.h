@@ -58,6 +58,9 @@ void password_attempt_free(struct password_attempt *attempt); /* Accepts NULL. *
 /* Compute the hashes. Slow by design, so call it in a worker thread. */
 void password_attempt_verify(struct password_attempt *attempt);
 
+/* Return the user name, which the attempt owns. */
+struct bytes password_attempt_name(const struct password_attempt *attempt);
+
 /* Return true if both attempts have the same name, password and hashes. May run concurrently with
  * password_attempt_verify(). */
 bool password_attempt_equal(const struct password_attempt *a, const struct password_attempt *b);

@@ -45,7 +45,8 @@ struct authenticator {
     struct policy *policy;
     struct rate_table *subjects; /* Rate limit buckets per subject; NULL = no limit. */
     struct rate_table *owners;   /* Rate limit buckets per subject and owner_id; NULL = no limit. */
-    /* Rate limit buckets for failed logins per client address; NULL = no limit. */
+    /* Rate limit buckets for failed logins per client address, and per address and user name;
+     * NULL = no limit. */
     struct rate_table *failed;
     /* Recent successful password logins by address and user name. These users are exempt from the
      * limit on failed logins; see accept_password(). */
@@ -126,13 +127,37 @@ static int open_passwords(struct authenticator *a, char **ret_message)
     return -EINVAL;
 }
 
+/* Build the key "peer NUL name" in the scratch buffer. Valid until the buffer's next use. */
+static struct bytes login_key(struct authenticator *a, struct bytes name, struct bytes peer)
+{
+    a->key.size = 0;
+    buf_add(&a->key, peer.data, peer.size);
+    buf_add(&a->key, "", 1);
+    buf_add(&a->key, name.data, name.size);
+    return buf_bytes(&a->key);
+}
+
+/* Count a wrong password against its name at that address, and against the whole address while the
+ * name has half of its limit left. A client that loops with one name therefore throttles only that
+ * name, whereas guessing at many names throttles the address. */
+static void count_wrong_password(struct authenticator *a, struct bytes name, struct bytes peer)
+{
+    struct rate_state of_name;
+    uint64_t now_ns = clock_mono_ns(a->config.clock);
+    if (a->failed == NULL || peer.size == 0)
+        return;
+    (void)rate_take(a->failed, login_key(a, name, peer), now_ns, &of_name);
+    if (of_name.remaining >= of_name.limit / 2)
+        (void)rate_take(a->failed, peer, now_ns, NULL);
+}
+
 /* Cache a verified password, or count the failure. Failures are counted here because the client may
  * disconnect before it gets a response. */
 static void on_verified(void *arg, const struct password_attempt *attempt, struct bytes peer)
 {
     struct authenticator *a = arg;
-    if (!passwords_remember(a->passwords, attempt) && a->failed != NULL && peer.size > 0)
-        (void)rate_take(a->failed, peer, clock_mono_ns(a->config.clock), NULL);
+    if (!passwords_remember(a->passwords, attempt))
+        count_wrong_password(a, password_attempt_name(attempt), peer);
 }
 
 int authenticator_open(uv_loop_t *loop,
@@ -502,36 +527,38 @@ static int check_token(struct authenticator *a,
     return rv;
 }
 
+static bool is_password_throttled(struct authenticator *a,
+                                  struct bytes name,
+                                  struct bytes peer,
+                                  struct authenticator_refusal *r)
+{
+    return is_throttled(a, peer, r) ||
+           (peer.size > 0 && is_throttled(a, login_key(a, name, peer), r));
+}
+
 /* Reject a wrong name or password.
  * @is_counted: on_verified() has already counted this failure against the peer. */
 static int refuse_password(struct authenticator *a,
+                           struct bytes name,
                            struct bytes peer,
                            bool is_counted,
                            struct authenticator_refusal *r)
 {
     struct rate_state failed = {0};
     uint64_t now_ns = clock_mono_ns(a->config.clock);
-    if (is_throttled(a, peer, r))
+    if (is_password_throttled(a, name, peer, r))
         return 1;
+    if (!is_counted)
+        count_wrong_password(a, name, peer);
     if (a->failed != NULL && peer.size > 0)
-        rate_charge(a->failed, peer, is_counted ? 0 : 1, now_ns, &failed);
+        rate_charge(a->failed, login_key(a, name, peer), 0, now_ns, &failed);
     int rv = refuse_token(a, -EACCES, "the name or the password is wrong", r);
     r->failed = failed;
     return rv;
 }
 
-/* Build the key "peer NUL name" in the scratch buffer. Valid until the buffer's next use. */
-static struct bytes login_key(struct authenticator *a, struct bytes name, struct bytes peer)
-{
-    a->key.size = 0;
-    buf_add(&a->key, peer.data, peer.size);
-    buf_add(&a->key, "", 1);
-    buf_add(&a->key, name.data, name.size);
-    return buf_bytes(&a->key);
-}
-
-/* Like is_throttled(), but a user who recently logged in from that address is exempt, so that an
- * attacker at the same address cannot lock the user out. */
+/* Like is_password_throttled(), but a user who recently logged in from that address is
+ * exempt, so that an attacker at the same address cannot lock the user out. */
 static bool is_login_throttled(struct authenticator *a,
                                struct bytes name,
                                struct bytes peer,
@@ -539,7 +566,7 @@ static bool is_login_throttled(struct authenticator *a,
 {
     uint64_t now_ns = clock_mono_ns(a->config.clock);
     return rate_would_take(a->logins, login_key(a, name, peer), now_ns, NULL) &&
-           is_throttled(a, peer, r);
+           is_password_throttled(a, name, peer, r);
 }
 
 /* Complete a login whose password is correct. Return: 0, or 1 if the login is rejected.
@@ -634,7 +661,7 @@ static int authenticate(struct authenticator *a,
             assert(waits); /* check_token() has just seen that a refetch is allowed. */
         }
     } else if (has_password && a->passwords != NULL) {
-        rv = refuse_password(a, peer, needs_hash(a, text), r);
+        rv = refuse_password(a, name, peer, needs_hash(a, text), r);
     } else {
         a->counts.unauthenticated++;
         rv = challenge(r, 401, NULL,
