@@ -214,6 +214,11 @@ bool conn_has_hung_up(const struct conn *conn)
     return false;
 }
 
+void conn_set_expendable(struct conn *conn)
+{
+    (void)conn;
+}
+
 void conn_set_waiting(struct conn *conn)
 {
     (void)conn;

@@ -31,6 +31,7 @@ void conns_init(
     cs->metrics = metrics;
     cs->n_max = n_max;
     TAILQ_INIT(&cs->gone);
+    TAILQ_INIT(&cs->expendable);
     cs->limit_ms[PHASE_FRESH] = 10000;
     cs->limit_ms[PHASE_IDLE] = idle_ms;
     cs->limit_ms[PHASE_BODY] = 20000;
@@ -62,6 +63,19 @@ void conn_set_waiting(struct conn *c)
     set_keepalive(c->fd, WAITER_SILENCE_S);
 }
 
+void conn_set_expendable(struct conn *c)
+{
+    c->is_expendable = true;
+    TAILQ_INSERT_TAIL(&c->conns->expendable, c, expendable_link);
+}
+
+static void clear_expendable(struct conn *c)
+{
+    if (c->is_expendable)
+        TAILQ_REMOVE(&c->conns->expendable, c, expendable_link);
+    c->is_expendable = false;
+}
+
 bool conn_has_hung_up(const struct conn *c)
 {
     struct pollfd p = {.fd = c->fd, .events = POLLRDHUP};
@@ -86,17 +100,17 @@ static struct conn *oldest_evictable(struct conns *cs, enum phase phase)
     return NULL;
 }
 
-/* Near the connection limit, evict one connection: preferably one that has sent nothing, then an
- * idle one, then the slowest.  A connection whose request is being handled is never evicted.
+/* Return the connection to evict, or NULL: preferably an expendable one, then one that has sent
+ * nothing, then an idle one, then the slowest.  No other request that is being handled is evicted.
  *
  * Among connections that entered their phase within EVICT_GRACE_MS, only age counts.  Otherwise a
  * client that leaks idle connections would evict each new one before its first request arrives. */
-static void make_room(struct conns *cs)
+static struct conn *choose_victim(struct conns *cs)
 {
     static const enum phase order[] = {PHASE_FRESH, PHASE_IDLE, PHASE_BODY, PHASE_RESPONDING};
     struct conn *victim = NULL;
-    if (cs->n < cs->n_max - cs->n_max / 16)
-        return;
+    if (!TAILQ_EMPTY(&cs->expendable))
+        return TAILQ_FIRST(&cs->expendable);
     for (unsigned i = 0; i < sizeof order / sizeof order[0]; i++) {
         struct conn *c = oldest_evictable(cs, order[i]);
         if (c != NULL && (victim == NULL || c->since_ms < victim->since_ms))
@@ -104,9 +118,17 @@ static void make_room(struct conns *cs)
         if (victim != NULL && uv_now(cs->loop) - victim->since_ms >= EVICT_GRACE_MS)
             break;
     }
+    return victim;
+}
+
+/* Near the connection limit, evict one connection. */
+static void make_room(struct conns *cs)
+{
+    struct conn *victim = cs->n >= cs->n_max - cs->n_max / 16 ? choose_victim(cs) : NULL;
     if (victim == NULL)
         return;
     cs->metrics->evicted++;
+    clear_expendable(victim);
     conn_shut(victim);
 }
 
@@ -172,6 +194,7 @@ void conn_closed(struct conn *c)
     cs->n_busy -= is_busy(c);
     cs->n_park_pending -= c->park_pending;
     TAILQ_REMOVE(&cs->by_phase[c->phase], c, link);
+    clear_expendable(c);
     if (cs->n-- == cs->n_max)
         cs->on_work(cs->arg); /* libmicrohttpd resumes accepting only on its next run. */
     cs->metrics->connections = cs->n;
@@ -373,6 +396,7 @@ void conn_resume(struct conn *c)
     if (c->is_waiter)
         set_keepalive(c->fd, SILENCE_S);
     c->is_waiter = false;
+    clear_expendable(c);
     assert(c->suspended);
     c->suspended = false;
     c->conns->n_busy += is_busy(c);

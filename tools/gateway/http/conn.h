@@ -15,6 +15,9 @@ void conn_resume(struct conn *c);
  * a dead waiter would be granted a whole lease. */
 void conn_set_waiting(struct conn *c);
 
+/* Until conn_resume(), make this connection the first to be evicted near the connection limit. */
+void conn_set_expendable(struct conn *c);
+
 /* Return true if the client has closed the connection or its sending side, even if its request is
  * still unread.  TCP does not distinguish the two. */
 bool conn_has_hung_up(const struct conn *c);

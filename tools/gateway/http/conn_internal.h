@@ -16,8 +16,9 @@ struct metrics;
 enum phase { PHASE_FRESH, PHASE_IDLE, PHASE_BODY, PHASE_WORKING, PHASE_RESPONDING, PHASES };
 
 struct conn {
-    TAILQ_ENTRY(conn) link;      /* In conns.by_phase, oldest first. */
-    TAILQ_ENTRY(conn) gone_link; /* In conns.gone while `is_gone`. */
+    TAILQ_ENTRY(conn) link;            /* In conns.by_phase, oldest first. */
+    TAILQ_ENTRY(conn) gone_link;       /* In conns.gone while `is_gone`. */
+    TAILQ_ENTRY(conn) expendable_link; /* In conns.expendable while `is_expendable`. */
     struct conns *conns;
     struct MHD_Connection *mhd;
     struct http_request *request; /* The current request; NULL between requests. */
@@ -33,8 +34,9 @@ struct conn {
     bool idle_parked; /* Suspended in libmicrohttpd between requests; see conns_ran(). */
     bool answered;    /* Has just sent a response and can be suspended until its next request. */
     bool shut;
-    bool is_gone;   /* The client has disconnected, and the connection waits to be closed. */
-    bool is_waiter; /* See conn_set_waiting(). */
+    bool is_gone;       /* The client has disconnected, and the connection waits to be closed. */
+    bool is_waiter;     /* See conn_set_waiting(). */
+    bool is_expendable; /* See conn_set_expendable(). */
     /* The connection's timeout was already skipped once, because its socket had unread data. */
     bool spared;
     struct user_label user; /* See server/http_users.h. */
@@ -46,6 +48,7 @@ struct conns {
     struct metrics *metrics;
     struct conn_list by_phase[PHASES];
     struct conn_list gone;
+    struct conn_list expendable;
     /* Watches the sockets that libmicrohttpd has suspended.  libuv would deliver the events of
      * thousands of sockets in one turn, whereas this set is read in batches. */
     int epoll_fd;

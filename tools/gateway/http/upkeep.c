@@ -1,5 +1,7 @@
 #include "tools/gateway/http/upkeep.h"
 
+#include "tools/gateway/http/conn.h"
+
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -123,6 +125,7 @@ bool upkeep_withhold(struct http_request *request,
     u->pause = (struct boot_timer){.cb = on_pause_end, .arg = request};
     boot_timer_set(&request->gw->timers, &u->pause, request->boot_ns + PAUSE_NS);
     request->on_gone = on_gone;
+    conn_set_expendable(request->conn); /* Loops on many connections must not fill the gateway. */
     return true;
 }
 

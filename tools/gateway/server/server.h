@@ -10,9 +10,8 @@
  *     working    no timeout: the handlers have their own
  *     responding from the start of a response to its last byte
  *
- * A connection that times out is shut down.  Near the connection limit, the oldest fresh or idle
- * connection is evicted, or else the one slowest to send its body or read its response.  TCP
- * keepalive detects dead peers. */
+ * A connection that times out is shut down.  Near the connection limit, each new connection
+ * evicts another (http/conn.c).  TCP keepalive detects dead peers. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_SERVER_SERVER_H
 #define HOLDFAST_TOOLS_GATEWAY_SERVER_SERVER_H
 
