@@ -232,7 +232,7 @@ def rates(c, issuer, options):
     equal([first.headers.get("ratelimit-" + n) for n in ("limit", "remaining", "reset")], ["2", "1", "1800"],
           "RateLimit-* tell the tighter bucket")
     equal(g.renew("deploy/r", "me", headers=ci).status, 200, "the second of the owner")
-    third = g.release("deploy/r", "me", headers=ci)
+    third = g.acquire("deploy/r", "me", headers=ci)
     problem(third, 429, "rate", "the third of the owner")
     check(1799 - (time.monotonic() - began) <= int(third.headers["retry-after"]) <= 1800, f"{third.headers}")
     equal(third.headers["ratelimit-remaining"], "0", "RateLimit-Remaining")

@@ -244,7 +244,7 @@ def rate_limit_headers_are_sent(g, bearer):
     equal(fields(g.get("/locks/jobs/r", headers=bearer)), [policy, '"subject";r=198;t=HOUR'], "show")
     for _ in range(5):
         g.renew("jobs/r", "me", headers=bearer)
-    a = g.renew("jobs/r", "me", headers=bearer)
+    a = g.acquire("jobs/r", "me", headers=bearer)
     equal((a.status, fields(a)), (429, [policy, '"subject";r=192;t=HOUR, "owner";r=0;t=HOUR']), "too many")
     check(a.headers["ratelimit"].endswith(";t=" + a.headers["retry-after"]), f"Retry-After: {a.headers}")
     headers = g.get("/locks/jobs/r", headers={"Authorization": "Bearer x.y.z"}).headers
