@@ -16,8 +16,9 @@
 
 /* Maximum number of pages fetched from the cluster for one GET /locks response.  If no readable
  * lock has been found yet, fetching continues beyond this limit until the request times out. */
-#define PAGES_MAX        160u
-#define PAGE_ENTRIES_MAX 100u
+#define PAGES_MAX 160u
+/* Entries in one query.  A listing with the default limit needs only one. */
+#define PAGE_ENTRIES_MAX LIST_LIMIT_DEFAULT
 
 struct list {
     struct fair_entry entry; /* In gateway.lists, unless `is_sent`. */
@@ -33,7 +34,7 @@ struct list {
     struct buf shown;
     /* CLOCK_BOOTTIME deadline for finding the first lock that the client may read. */
     uint64_t end_ns;
-    uint64_t page_end_ns; /* CLOCK_BOOTTIME deadline for the next page. */
+    uint64_t page_end_ns; /* CLOCK_BOOTTIME deadline for the next page's turn. */
     bool is_sent;
     /* Some entries were filtered out, so query the cluster with the maximum page size. */
     bool hides;
@@ -65,8 +66,12 @@ static void on_page(void *arg, const struct client_reply *reply);
 static int query_page(struct list *l)
 {
     uint64_t timeout_ms = wait_left_ms(l->page_end_ns);
+    bool is_in_touch = client_in_touch(l->gw->client);
     if (timeout_ms == 0)
-        return client_in_touch(l->gw->client) ? -EBUSY : -ETIMEDOUT;
+        return is_in_touch ? -EBUSY : -ETIMEDOUT;
+    /* What a long queue leaves of the timeout would make a healthy cluster look unavailable. */
+    if (is_in_touch)
+        timeout_ms = l->gw->options->timeout_ms;
     Hf__Query q = query_for_clients(l->gw, HF__QUERY__WHAT__LIST_PREFIX);
     q.path = pack_binary(buf_bytes(&l->query.prefix));
     q.after = pack_binary(buf_bytes(&l->query.after));
@@ -78,7 +83,7 @@ static int query_page(struct list *l)
                                l);
 }
 
-/* Each query ends by its deadline, so the waiting listings need no timers. */
+/* Each query has a timeout, so the waiting listings need no timers. */
 static void send_next(struct gateway *gw)
 {
     struct list *l;
