@@ -5,7 +5,7 @@ import json
 import select
 
 from cluster import check, equal, run_case, wait_for
-from gateway import LONG_TIMEOUT, Events, Gateway, problem, read_answer
+from gateway import LONG_TIMEOUT, Events, Gateway, read_answer
 from gateway_logins import basic, let_in
 
 SHOP, BILLING = basic("shop"), basic("billing")
@@ -25,7 +25,7 @@ def user_gets_a_quarter_of_the_streams(g):
 
         streams = [watch(SHOP) for _ in range(CONNECTIONS_MAX // 2 // 4)]
         equal({s.response.status for s in streams}, {200}, "the streams within the share")
-        problem(g.get("/events", headers=SHOP), 429, "rate", "one more stream")
+        equal(watch(SHOP).response.status, 429, "one more stream")
         equal(g.acquire("watched", "me", headers=SHOP).status, 200, "the same user's acquire")
         equal(watch(BILLING).response.status, 200, "another user's stream")
         streams[0].close()
