@@ -37,15 +37,19 @@ def variants(path: str) -> dict[str, list[str]]:
     """Return the names and arguments of a script's cases.
 
     Most scripts are one case.  case_pages.py is one for each page of the manual, and a script with the line
-    "# releases: each" is one for each release, whose commit it gets as an argument."""
+    "# releases: each" is one for each release, whose commit it gets as an argument.  One with "# variants: A B" is
+    one for each of these words."""
     name = os.path.basename(path)[len("case_"):-len(".py")]
     if name == "pages":
         pages = glob.glob("*.md", root_dir=ROOT) + glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True)
         return {"page-" + page.removeprefix("docs/").removesuffix(".md").replace("/", "-"): [page]
                 for page in sorted(pages)}
     with open(path, encoding="utf-8") as f:
-        if re.search(r"^# releases: each$", f.read(), re.M):
-            return {f"{name}-{version}": [commit] for version, commit in RELEASES.items()}
+        text = f.read()
+    if re.search(r"^# releases: each$", text, re.M):
+        return {f"{name}-{version}": [commit] for version, commit in RELEASES.items()}
+    if words := re.search(r"^# variants: (.+)$", text, re.M):
+        return {f"{name}-{word}": [word] for word in words[1].split()}
     return {name: []}
 
 
