@@ -72,8 +72,7 @@ void proxy_connection_close(struct proxy_connection *l)
         l->proxy->n_sessions--;
         crash_context_set_session(l->user.pid, false);
     }
-    if (l->admitted)
-        proxy_quota_release(&l->proxy->quota, l->user.uid);
+    proxy_admission_end(l);
     proxy_connection_unref(l);
 }
 
@@ -91,6 +90,7 @@ void proxy_connection_set_ttl(struct proxy_connection *l, uint64_t ttl_ms)
         return;
     l->proxy->n_sessions += l->session_ttl_ms == 0;
     crash_context_set_session(l->user.pid, true);
+    proxy_admission_set_session(l, true);
     l->session_ttl_ms = ttl_ms > TTL_MIN_MS ? ttl_ms : TTL_MIN_MS;
     l->proxy->on_session(l->proxy->arg);
 }
@@ -547,9 +547,8 @@ static int read_user(struct proxy_connection *l)
 
 static void admit(struct proxy_connection *l)
 {
-    char *refusal = proxy_quota_acquire(&l->proxy->quota, l->user.uid);
-    l->admitted = refusal == NULL;
-    if (!l->admitted)
+    char *refusal = proxy_admission_begin(l);
+    if (refusal != NULL)
         refuse(l, HF__FAILURE__CODE__BUSY, refusal);
     else if (!l->proxy->serves_all && !crash_context_has_session(l->user.pid))
         stream_pause(l->near);

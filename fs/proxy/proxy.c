@@ -92,6 +92,7 @@ static void on_sweep(uv_timer_t *timer)
             proxy_connection_close(l);
     }
     proxy_sessions_sweep(r);
+    proxy_admission_sweep(r);
 }
 
 static void on_connection(uv_stream_t *server, int status)
@@ -237,6 +238,7 @@ void proxy_close(struct proxy *r)
     proxy_spare_close(r);
     while ((l = LIST_FIRST(&r->links)) != NULL)
         proxy_connection_close(l);
+    proxy_admission_sweep(r);
     while (!TAILQ_EMPTY(&r->deferred))
         resume_first(r); /* Only frees a closed connection. */
     uv_close((uv_handle_t *)&r->idle, NULL);

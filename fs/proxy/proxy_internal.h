@@ -3,6 +3,7 @@
  *     proxy.c           accepting connections, timeouts, shutdown
  *     socket_dir.c      the listening socket, in the supervisor
  *     quota.c           limits on connections
+ *     admission.c       counting each process's connections against those limits
  *     connection.c      one client and its node: handshake and forwarding
  *     spare.c           a connection to the leader for the next client
  *     request.c         authorizing and forwarding requests in order
@@ -64,6 +65,7 @@ struct proxy {
     TAILQ_HEAD(, proxy_connection) deferred; /* Connections that wait for a later turn. */
     LIST_HEAD(, proxy_connection) links;
     struct proxy_quota quota;
+    struct proxy_process *processes; /* uthash: the processes that count against the quota. */
     struct proxy_spare spare;
     unsigned n_sessions;         /* Connections whose session_ttl_ms is set. */
     struct active_request fatal; /* The request that the previous daemon died in. */
@@ -110,6 +112,7 @@ struct proxy_connection {
     struct proxy_budget budget;
     struct proxy *proxy;
     struct access_user user;
+    struct proxy_process *process; /* NULL unless the connection is admitted and open. */
     /* Reference count: one until the connection closes, and one while permission lookups run or
      * while it is deferred. */
     unsigned n_refs;
@@ -122,7 +125,6 @@ struct proxy_connection {
     char *host;       /* Owned: the host that this frame names. */
     bool took_spare;  /* `far` was the spare connection, which may have died unnoticed. */
     bool greeted;     /* The handshake with the node is complete. */
-    bool admitted;    /* The connection counts against the quota. */
     bool closed;
     bool far_paused;         /* Reading from the node is paused for a slow client. */
     uint64_t session_ttl_ms; /* TTL of the client's session; 0 if unknown or none. */
@@ -143,6 +145,21 @@ struct proxy_connection {
 /* Return true if this turn of the event loop has room for one of the connection's frames.
  * Otherwise a later turn resumes the connection's streams and its queued requests. */
 bool proxy_turn_admits(struct proxy_connection *l, size_t size_bytes);
+
+/* ---- admission.c ---- */
+
+/* Count a new connection.  Return: NULL, or a message that names the exceeded quota.  The caller
+ * frees the message. */
+char *proxy_admission_begin(struct proxy_connection *l);
+
+/* Record whether the process of an admitted connection has an open session. */
+void proxy_admission_set_session(struct proxy_connection *l, bool has_session);
+
+/* Stop counting a connection.  Does nothing if it was not admitted. */
+void proxy_admission_end(struct proxy_connection *l);
+
+/* Forget the processes without a connection that have exited; all of them if the proxy is closed. */
+void proxy_admission_sweep(struct proxy *r);
 
 /* ---- connection.c ------------------------------------------------------------------------- */
 

@@ -318,6 +318,8 @@ on_command(struct proxy_connection *l, Hf__ClientFrame *frame, Hf__Command *c, s
         c->n_paths = 0;
     if (c->op == LOCK_OP_SESSION_OPEN && l->session_ttl_ms == 0)
         proxy_connection_set_ttl(l, c->ttl_ms);
+    if (c->op == LOCK_OP_SESSION_CLOSE)
+        proxy_admission_set_session(l, false);
     if (l->user.is_owner && c->op == LOCK_OP_SESSION_KEEPALIVE) {
         keep_session(l, frame, c);
     } else if (l->user.is_owner) {
