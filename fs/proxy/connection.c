@@ -16,7 +16,7 @@
 
 #define SILENT_MS       2000u /* Wait for a hello after which new clients try other nodes first. */
 #define HELLO_BYTES_MAX 4096u
-/* Unsent output per client above which reading from the node pauses. */
+/* Unsent output per client above which reading from the node and the client pauses. */
 #define BACKLOG_BYTES (256u * 1024u)
 /* Total unsent output of all clients above which a slow client is disconnected. */
 #define BACKLOG_ALL (64u * 1024u * 1024u)
@@ -101,7 +101,7 @@ void proxy_connection_pace(struct proxy_connection *l)
 {
     if (l->closed)
         return;
-    if (!l->greeted || l->n_requests >= REQUESTS_MAX ||
+    if (!l->greeted || l->far_paused || l->n_requests >= REQUESTS_MAX ||
         stream_pending_bytes(l->far) > BACKLOG_BYTES)
         stream_pause(l->near);
     else
@@ -126,6 +126,7 @@ static void on_backlog(struct proxy_connection *l)
     }
     stream_pause(l->far);
     l->far_paused = true;
+    proxy_connection_pace(l);
     if (l->stuck_ms == 0)
         l->stuck_ms = uv_now(l->proxy->hub.loop);
 }
@@ -137,7 +138,10 @@ static void on_near_drained(void *arg)
     if (!l->far_paused)
         return;
     l->far_paused = false;
+    l->n_refs++; /* The node's buffered frames can close the connection. */
     stream_resume(l->far);
+    proxy_connection_pace(l);
+    proxy_connection_unref(l);
 }
 
 static void on_far_drained(void *arg)
@@ -480,7 +484,10 @@ static int handle_frame(struct proxy_connection *l, struct bytes body)
         if (!proxy_turn_admits(l, body.size))
             return STREAM_LATER;
         int r = proxy_request(l, body);
-        if (r == 0)
+        /* The proxy itself responds to some requests, so pausing the node is not enough. */
+        if (r == 0 && stream_pending_bytes(l->near) > BACKLOG_BYTES)
+            on_backlog(l);
+        else if (r == 0)
             proxy_connection_pace(l);
         return r;
     }

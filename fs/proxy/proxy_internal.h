@@ -175,7 +175,7 @@ void proxy_fail(struct proxy_connection *l, uint64_t id, Hf__Failure__Code code,
 void proxy_connection_set_ttl(struct proxy_connection *l, uint64_t ttl_ms);
 
 /* Apply flow control: pause reading from the client while the handshake is incomplete, too many of
- * its requests are queued, or too much output to the node is unsent. Otherwise resume reading. */
+ * its requests are queued, or too much output to either side is unsent. Otherwise resume reading. */
 void proxy_connection_pace(struct proxy_connection *l);
 
 /* ---- spare.c ---- */
