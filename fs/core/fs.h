@@ -156,6 +156,8 @@ struct fs {
     /* The highest ID of a FUSE request so far, and of one that was replayed after a restart. */
     uint64_t newest_unique, replayed_unique;
     LIST_HEAD(, lock_request) lock_requests; /* All flock and fcntl requests in progress. */
+    /* uthash: the blocking lock calls of each user (flock/wait_quota.h). */
+    struct wait_quota *wait_quotas;
     /* Waiters for a lock on a pinned lease that `wake_timer` will start again. */
     TAILQ_HEAD(, lock_request) woken_requests;
     uv_timer_t wake_timer;

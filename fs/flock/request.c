@@ -24,6 +24,7 @@
 #include "fs/compat/core/features.h"
 #include "fs/flock/handle_locks.h"
 #include "fs/flock/lease_lock.h"
+#include "fs/flock/wait_quota.h"
 #include "fs/fuse/reply.h"
 #include "raftstore/wire/pack.h"
 
@@ -176,8 +177,12 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
         lock_request_set_timer(r, fuse_request_timeout_ms(&r->request));
     else
         lock_request_watch_tree(r);
+    if (r->request.waits_for_lock)
+        r->wait_quota = wait_quota_acquire(&h->fs->wait_quotas, r->request.caller.uid, is_replay);
     if (is_lost)
         lock_request_fail(r, ESTALE);
+    else if (r->request.waits_for_lock && r->wait_quota == NULL)
+        lock_request_fail(r, ENOLCK);
     else if (flock_may_begin(r->lock_owner) || lock_request_was_begun(r))
         lock_request_begin(r);
 }
@@ -238,6 +243,7 @@ static void request_free(struct lock_request *r)
         lock_owner_changed(l);
     TAILQ_REMOVE(&l->requests, r, link);
     LIST_REMOVE(r, in_fs);
+    wait_quota_release(&fs->wait_quotas, r->wait_quota);
     if (r->step == STEP_RETRY)
         TAILQ_REMOVE(&r->retry_file->retry, r, retry_link);
     handle_unref(fs, r->handle);

@@ -78,6 +78,8 @@ struct lock_request {
     unsigned n_undo;              /* STEP_UNDO: number of commands in flight. */
     uint64_t command;             /* Identifies the command in flight, for client_cancel(). */
     struct process_id process;    /* The calling process. */
+    /* The entry that counts a blocking call, or NULL. */
+    struct wait_quota *wait_quota;
     /* The caller's O_EXCL lease that the lock replaces (holds a reference), or NULL. */
     struct lease *lease;
     /* The pinned lease whose other owner blocks the request (holds a reference), or NULL. */

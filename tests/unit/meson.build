@@ -235,6 +235,7 @@ foreach name : [
   'fs_options',
   'fs_process',
   'fs_proxy_quota',
+  'fs_wait_quota',
   'fs_watchdog',
   'fs_written_command',
 ]
