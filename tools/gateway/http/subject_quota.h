@@ -1,5 +1,6 @@
 /* Limits each subject's in-flight requests, including waiters and event streams, to half of the
- * gateway's connections, and its event streams to a quarter of the gateway's.  There is no limit with --no-auth. */
+ * gateway's connections, and its event streams to a quarter of the gateway's.  With --no-auth, there
+ * is no limit. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_HTTP_SUBJECT_QUOTA_H
 #define HOLDFAST_TOOLS_GATEWAY_HTTP_SUBJECT_QUOTA_H
 
