@@ -198,6 +198,8 @@ void user_counts_end_period(struct user_counts *t, struct top_users *ret)
 
 void top_users_metrics(const struct top_users *top, struct buf *out)
 {
+    if (top->n == 0) /* Some parsers reject a metric without samples. */
+        return;
     struct prometheus p =
         prometheus_begin(out, "holdfast_node_top_users", "gauge",
                          "Counts of the last minute, for the three top users by each measure.");
