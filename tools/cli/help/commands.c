@@ -140,7 +140,7 @@ const struct command_row commands[] = {
         .name = "break",
         .run = cli_break,
         .group = LOCKS,
-        .arguments = "PATH --token N | --host HOST | --user NAME | --session ID",
+        .arguments = "PATH --token N | --host|--user|--session NAME",
         .summary = "forcibly release another client's hold",
         .text =
             "Forcibly release a hold, regardless of its owner.  The fencing token, as printed "
