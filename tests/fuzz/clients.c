@@ -228,6 +228,8 @@ Hf__Status *status_make(struct node *n, struct arena *arena)
     Hf__Status *s = arena_alloc(arena, sizeof *s);
     (void)n;
     hf__status__init(s);
+    s->counts = arena_alloc(arena, sizeof *s->counts);
+    hf__counts__init(s->counts);
     return s;
 }
 
