@@ -10,11 +10,15 @@
 
 #include <errno.h>
 #include <mntent.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mount.h>
 #include <unistd.h>
+
+#define UNMOUNT_ATTEMPTS 10u
+#define UNMOUNT_PAUSE_MS 100
 
 #define FILE_BYTES_MAX 65536u
 #define HEAD           "# The locks on " HOST_MOUNT_POINT ": see holdfast.conf(5).\nsource "
@@ -220,20 +224,35 @@ bool host_is_mounted(void)
     return found;
 }
 
-int host_unmount_dir(const char *dir, const char *purpose)
+static bool has_holds(const char *dir)
 {
     char *path = xasprintf("%s/.holdfast/status", dir), *status = NULL;
     (void)probe_finish(probe_file(path), &status, NULL);
-    bool has_holds = status != NULL && strstr(status, "\nholds=") != NULL &&
-                     strstr(status, "\nholds=0\n") == NULL;
+    bool has_any = status != NULL && strstr(status, "\nholds=") != NULL &&
+                   strstr(status, "\nholds=0\n") == NULL;
     free(status);
     free(path);
-    if (!has_holds && umount2(dir, 0) == 0)
-        return EXIT_DONE;
+    return has_any;
+}
+
+/* The mount's own inotify thread can make it busy for a moment after a file is closed, so EBUSY is
+ * retried.  Each attempt checks the holds again, because a program may have taken a lease. */
+int host_unmount_dir(const char *dir, const char *purpose)
+{
+    const char *cause = "this host holds locks";
+    for (unsigned n = 1; !has_holds(dir); n++) {
+        if (umount2(dir, 0) == 0)
+            return EXIT_DONE;
+        if (errno != EBUSY || n == UNMOUNT_ATTEMPTS) {
+            cause = strerror(errno);
+            break;
+        }
+        (void)poll(NULL, 0, UNMOUNT_PAUSE_MS);
+    }
     return cli_fail(EXIT_REFUSED,
                     "cannot %s: %s cannot be unmounted (%s).  Stop the programs that use it "
                     "('fuser -vm %s'), and retry",
-                    purpose, dir, has_holds ? "this host holds locks" : strerror(errno), dir);
+                    purpose, dir, cause, dir);
 }
 
 int host_unmount_idle(const char *purpose)
