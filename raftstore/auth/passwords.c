@@ -122,9 +122,8 @@ int passwords_parse(struct buf *text, struct passwords **ret_passwords, char **r
         number++;
         wrong = take_line(p, strsep(&rest, "\n"));
     }
-    if (wrong != NULL || p->n == 0) {
-        *ret_message = wrong != NULL ? xasprintf("line %zu: %s", number, wrong)
-                                     : xstrdup("the file has no line NAME:PASSWORD");
+    if (wrong != NULL) {
+        *ret_message = xasprintf("line %zu: %s", number, wrong);
         free(wrong);
         passwords_free(p);
         return -EINVAL;
@@ -135,7 +134,10 @@ int passwords_parse(struct buf *text, struct passwords **ret_passwords, char **r
     return 0;
 }
 
-int passwords_load(const char *path, struct passwords **ret_passwords, char **ret_message)
+int passwords_load(const char *path,
+                   bool may_be_empty,
+                   struct passwords **ret_passwords,
+                   char **ret_message)
 {
     struct buf text = BUF_INIT;
     struct stat st;
@@ -151,7 +153,18 @@ int passwords_load(const char *path, struct passwords **ret_passwords, char **re
         rv = -EINVAL;
     }
     passwords_forget(&text);
+    if (rv == 0 && !may_be_empty && passwords_count(*ret_passwords) == 0) {
+        passwords_free(*ret_passwords);
+        *ret_passwords = NULL;
+        *ret_message = xstrdup("the file has no line NAME:PASSWORD");
+        rv = -EINVAL;
+    }
     return rv;
+}
+
+size_t passwords_count(const struct passwords *passwords)
+{
+    return passwords->n;
 }
 
 void passwords_describe(const struct passwords *passwords, struct buf *out)

@@ -28,8 +28,14 @@ struct passwords;
  * *ret_passwords or *ret_message. */
 int passwords_parse(struct buf *text, struct passwords **ret_passwords, char **ret_message);
 
-/* Read and parse a password file. Blocks. Rejects a world-readable file. */
-int passwords_load(const char *path, struct passwords **ret_passwords, char **ret_message);
+/* Read and parse a password file. Blocks. Rejects a world-readable file.
+ * @may_be_empty: accept a file that has no users. */
+int passwords_load(const char *path,
+                   bool may_be_empty,
+                   struct passwords **ret_passwords,
+                   char **ret_message);
+
+size_t passwords_count(const struct passwords *passwords);
 
 void passwords_free(struct passwords *passwords); /* Accepts NULL. */
 

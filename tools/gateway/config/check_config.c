@@ -120,7 +120,7 @@ static void check_passwords(const struct options *o)
     if (o->passwords == NULL)
         return;
     option_reader_locate("passwords", 0);
-    int rv = passwords_load(o->passwords, &passwords, &why);
+    int rv = passwords_load(o->passwords, o->cluster_tls != NULL, &passwords, &why);
     char *message = rv < 0 ? xasprintf("%s: %s", o->passwords, why) : NULL;
     option_check_result("--passwords", rv, &message);
     free(why);
@@ -160,6 +160,9 @@ void check_gateway_config(const struct options *o)
     check_certificates(o);
     check_keys(o);
     check_passwords(o);
+    if (o->cluster_tls != NULL && !o->no_auth)
+        (void)printf("The gateway accepts the cluster's users; see 'holdfast user list'.\n\n");
+    (void)fflush(stdout);
     if (o->policy != NULL) {
         option_reader_locate("policy", 0);
         policy_check("--policy", o->policy);

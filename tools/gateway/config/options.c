@@ -1,5 +1,6 @@
 #include "tools/gateway/config/options.h"
 
+#include "raftstore/auth/passwords.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/duration.h"
 #include "raftstore/base/protocol.h"
@@ -11,6 +12,7 @@
 #include "tools/gateway/token/openid.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define TIMEOUT_MS  5000
@@ -25,12 +27,16 @@
 
 static const char help_head[] =
     "Usage: holdfast-gateway --listen HOST:PORT --cluster HOST:PORT,... [OPTION]...\n"
+    "           --tls DIR\n"
+    "       holdfast-gateway --listen HOST:PORT --cluster HOST:PORT,... [OPTION]...\n"
     "           [--jwks FILE-OR-URL] --issuer ISS --audience AUD --policy FILE\n"
     "       holdfast-gateway --listen HOST:PORT --cluster HOST:PORT,... [OPTION]...\n"
     "           --passwords FILE --policy FILE\n"
     "       holdfast-gateway --listen HOST:PORT --cluster HOST:PORT,... [OPTION]...\n"
     "           --no-auth\n"
     "Serve the HTTP API of a Holdfast cluster.  Gateways are interchangeable.\n"
+    "Every gateway accepts the cluster's users ('holdfast user add'), unless it has\n"
+    "--no-auth.  The other forms add access tokens or local passwords.\n"
     "\n"
     "Options, with defaults in parentheses:\n";
 
@@ -217,8 +223,20 @@ static int rule_addresses(const struct options *o)
     return code;
 }
 
-/* Check the authentication options.  --passwords makes access tokens optional, but the token
- * options must still be given together. */
+static bool is_empty_password_file(const char *path)
+{
+    struct passwords *passwords = NULL;
+    char *why = NULL;
+    bool is_empty =
+        passwords_load(path, true, &passwords, &why) == 0 && passwords_count(passwords) == 0;
+    passwords_free(passwords);
+    free(why);
+    return is_empty;
+}
+
+/* Check the authentication options.  With --tls, the cluster's users suffice, and they need no
+ * policy.  --passwords makes access tokens optional, but the token options must still be given
+ * together. */
 static int rule_tokens(const struct options *o)
 {
     const char *const values[] = {o->jwks, o->issuer, o->audiences[0], o->policy};
@@ -226,6 +244,9 @@ static int rule_tokens(const struct options *o)
     bool has_tokens = values[0] != NULL || values[1] != NULL || values[2] != NULL;
     bool needs_tokens = has_tokens || o->passwords == NULL;
     int code = -1;
+    if (!o->no_auth && !has_tokens && o->cluster_tls != NULL &&
+        (o->passwords == NULL || o->policy != NULL || is_empty_password_file(o->passwords)))
+        return code;
     for (unsigned i = 0; i < 4 && code < 0; i++) {
         if (o->no_auth && values[i] != NULL)
             code = option_refuse("--no-auth and %s exclude each other", names[i]);
@@ -233,7 +254,8 @@ static int rule_tokens(const struct options *o)
             !option_reader_refused(names[i] + 2))
             code =
                 option_refuse("%s is missing: authentication needs --policy with either --issuer "
-                              "and --audience or --passwords; on loopback, --no-auth disables it",
+                              "and --audience or --passwords, or only --tls for the cluster's "
+                              "users; on loopback, --no-auth disables it",
                               names[i]);
     }
     if (code < 0 && o->no_auth && o->passwords != NULL)

@@ -27,7 +27,7 @@ struct options {
     /* File or URL of the keys (JWKS) that verify access tokens; NULL if tokens are not used. */
     const char *jwks;
     const char *issuer; /* Required token issuer; NULL if tokens are not used. */
-    /* Authorization policy file; NULL if authentication is disabled. */
+    /* Authorization policy file; may be NULL without access tokens and local users. */
     const char *policy;
     const char *passwords;       /* File of user names and passwords, or NULL. */
     const char *jwks_ca;         /* CA file for the JWKS server; NULL for the system CAs. */

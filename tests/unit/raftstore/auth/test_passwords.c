@@ -122,8 +122,6 @@ static void test_invalid_file_is_rejected_with_the_cause(void **state)
     static const struct {
         const char *text, *why;
     } cases[] = {
-        {"", "NAME:PASSWORD"},
-        {"# nothing\n", "NAME:PASSWORD"},
         {"fleet\n", "line 1: |NAME:PASSWORD"},
         {"\n:" OLD "\n", "line 2: |NAME:PASSWORD"},
         {"a:" OLD "\nb:short\n", "line 2: | 16 "},
@@ -166,7 +164,7 @@ static void test_world_readable_file_is_rejected(void **state)
     struct passwords *p = NULL;
     (void)state;
     (void)snprintf(path, sizeof path, "/tmp/holdfast-passwords-%d", (int)getpid());
-    assert_int_equal(passwords_load(path, &p, &sentence), -EINVAL);
+    assert_int_equal(passwords_load(path, false, &p, &sentence), -EINVAL);
     assert_string_equal(sentence, "No such file or directory");
     free(sentence);
     FILE *f = fopen(path, "w");
@@ -174,14 +172,36 @@ static void test_world_readable_file_is_rejected(void **state)
     assert_true(fputs("fleet:" OLD "\n", f) >= 0);
     assert_int_equal(fclose(f), 0);
     assert_int_equal(chmod(path, 0644), 0);
-    assert_int_equal(passwords_load(path, &p, &sentence), -EINVAL);
+    assert_int_equal(passwords_load(path, false, &p, &sentence), -EINVAL);
     assert_non_null(strstr(sentence, "chmod o="));
     free(sentence);
     assert_int_equal(chmod(path, 0640), 0);
-    assert_int_equal(passwords_load(path, &p, &sentence), 0);
+    assert_int_equal(passwords_load(path, false, &p, &sentence), 0);
     assert_true(matches(p, "fleet", OLD));
     passwords_free(p);
     assert_int_equal(unlink(path), 0);
+}
+
+static void test_empty_file_is_accepted_only_on_request(void **state)
+{
+    static const char *const texts[] = {"", "# nothing\n", "\xEF\xBB\xBF\r\n"};
+    (void)state;
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        char path[] = "/tmp/holdfast-passwords-XXXXXX", *sentence = NULL;
+        struct passwords *p = NULL;
+        int fd = mkstemp(path);
+        assert_int_equal(write(fd, texts[i], strlen(texts[i])), strlen(texts[i]));
+        assert_int_equal(close(fd), 0);
+        assert_int_equal(passwords_load(path, false, &p, &sentence), -EINVAL);
+        assert_true(has_keywords(sentence, "NAME:PASSWORD"));
+        assert_null(p);
+        free(sentence);
+        assert_int_equal(passwords_load(path, true, &p, &sentence), 0);
+        assert_int_equal(passwords_count(p), 0);
+        assert_false(matches(p, "", ""));
+        passwords_free(p);
+        assert_int_equal(unlink(path), 0);
+    }
 }
 
 static void check_sent(const char *header, const char *name, const char *password)
@@ -249,6 +269,7 @@ int main(void)
         cmocka_unit_test(test_invalid_file_is_rejected_with_the_cause),
         cmocka_unit_test(test_basic_authorization_header_is_parsed),
         cmocka_unit_test(test_world_readable_file_is_rejected),
+        cmocka_unit_test(test_empty_file_is_accepted_only_on_request),
         cmocka_unit_test(test_random_input_never_authenticates),
         cmocka_unit_test(test_bcrypt_and_sha_crypt_hashes_are_verified),
         cmocka_unit_test(test_whitespace_is_trimmed_and_punctuation_is_kept),
