@@ -35,19 +35,18 @@ static int set_option(struct cli *cli, struct cli_options *options, int index)
     return row->set != NULL ? row->set(target, optarg) : EXIT_DONE;
 }
 
-static uint64_t bits_of(const struct option_row *rows)
+static bool takes_option(const struct command_row *row, int index)
 {
-    uint64_t bits = 0;
-    for (; rows->name != NULL; rows++)
-        bits |= command_option_bit(rows);
-    return bits;
+    for (const struct option_row *own = row->options; own->name != NULL; own++)
+        if (command_option_index(own->name) == index)
+            return true;
+    return index < N_COMMON_OPTIONS && (row->refused & OPTION_BIT(index)) == 0;
 }
 
-static int check_options(const struct command_row *row, const struct option *all, uint64_t given)
+static int check_options(const struct command_row *row, const struct option *all, const bool *given)
 {
-    uint64_t invalid =
-        given & ~((bits_of(command_options) & ~row->refused) | bits_of(row->options));
-    while (all->name != NULL && (invalid & OPTION_BIT(all->val - OPTION_ID_FIRST)) == 0)
+    while (all->name != NULL &&
+           (!given[all->val - OPTION_ID_FIRST] || takes_option(row, all->val - OPTION_ID_FIRST)))
         all++;
     if (all->name == NULL)
         return EXIT_DONE;
@@ -83,25 +82,25 @@ static int fail_option(int id, int argc, char **argv)
 
 /* Parse the options.  Report only the first error, and none that follows --help.
  *
- * @ret_given: receives the OPTION_BIT() of each option given. */
+ * @ret_given: receives true at the index of each option given. */
 static int parse(struct cli *cli,
                  struct cli_options *options,
                  const struct option *all,
                  int argc,
                  char **argv,
-                 uint64_t *ret_given)
+                 bool *ret_given)
 {
     int id, code = EXIT_DONE;
     opterr = 0; /* fail_option() prints the errors. */
     while ((id = getopt_long(argc, argv, ":hn:E:", all, NULL)) != -1) {
-        bool help_given = (*ret_given & OPTION_BIT(OPTION_HELP)) != 0;
+        bool help_given = ret_given[OPTION_HELP];
         int index = id - OPTION_ID_FIRST; /* Negative for an error. */
         if (id == 'n' || id == 'E')
             index = command_option_index(id == 'n' ? "n" : "E");
         if (id == 'h')
             index = OPTION_HELP;
         if (code == EXIT_DONE && index == OPTION_VERSION && !help_given) {
-            *ret_given |= OPTION_BIT(index);
+            ret_given[index] = true;
             return EXIT_DONE;
         }
         if (code != EXIT_DONE || help_given)
@@ -109,7 +108,7 @@ static int parse(struct cli *cli,
         else
             code = index < 0 ? fail_option(id, argc, argv) : set_option(cli, options, index);
         if (index >= 0)
-            *ret_given |= OPTION_BIT(index);
+            ret_given[index] = true;
     }
     return code;
 }
@@ -147,7 +146,7 @@ static int run_command(struct cli *cli,
                        const struct cli_options *options,
                        const struct command_row *row,
                        const struct option *all,
-                       uint64_t given,
+                       const bool *given,
                        int n,
                        char **words)
 {
@@ -165,7 +164,7 @@ static int run_command(struct cli *cli,
 static int choose_command(struct cli *cli,
                           const struct cli_options *options,
                           const struct option *all,
-                          uint64_t given,
+                          const bool *given,
                           int n,
                           char **words)
 {
@@ -187,14 +186,13 @@ static int choose_command(struct cli *cli,
 static int run(struct cli *cli, struct cli_options *options, int argc, char **argv)
 {
     struct option all[COMMAND_OPTIONS_MAX + 1] = {0};
-    uint64_t given = 0;
+    bool given[COMMAND_OPTIONS_MAX] = {false};
     option_table_getopt(command_all_options(), all, COMMAND_OPTIONS_MAX);
     options->command = find_line(argc, argv, &argc);
-    RETURN_IF_FAILED(parse(cli, options, all, argc, argv, &given));
-    if ((given & OPTION_BIT(OPTION_HELP)) != 0)
+    RETURN_IF_FAILED(parse(cli, options, all, argc, argv, given));
+    if (given[OPTION_HELP])
         return print_help(argc - optind, argv + optind);
-    if ((given & OPTION_BIT(OPTION_VERSION)) != 0 ||
-        (given == 0 && argc == 2 && strcmp(argv[1], "version") == 0)) {
+    if (given[OPTION_VERSION] || (argc == 2 && strcmp(argv[1], "version") == 0)) {
         (void)printf("holdfast %s\n", version_text());
         return EXIT_DONE;
     }

@@ -29,9 +29,9 @@ enum common_option {
     N_COMMON_OPTIONS,
 };
 
-/* A set of options has one bit for each index in command_all_options(). */
+/* A set of common options has one bit for each index in command_options. */
 #define OPTION_BIT(index)   (UINT64_C(1) << (index))
-#define COMMAND_OPTIONS_MAX 64
+#define COMMAND_OPTIONS_MAX 96
 
 struct command_row {
     const char *name; /* NULL ends the table. */
@@ -67,7 +67,7 @@ const struct option_row *command_all_options(void);
 /* Return the index of the existing option `name` in command_all_options(). */
 int command_option_index(const char *name);
 
-/* Return the OPTION_BIT() of a row from any command's table. */
+/* Return the OPTION_BIT() of a row from any command's table, or 0 unless the option is common. */
 uint64_t command_option_bit(const struct option_row *row);
 
 /* Documentation of one exit status for one command or a class of commands. */

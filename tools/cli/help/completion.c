@@ -65,16 +65,17 @@ static void each_argument(const struct command_row *row, const char *key, word_f
 }
 
 static void
-print_rows_with(const struct option_row *rows, bool directory, const char *between, uint64_t *seen)
+print_rows_with(const struct option_row *rows, bool directory, const char *between, bool *seen)
 {
     for (; rows->name != NULL; rows++) {
-        if (rows->argument == NULL || (*seen & command_option_bit(rows)) != 0 ||
+        if (rows->argument == NULL || seen[command_option_index(rows->name)] ||
             directory != (files_of(rows->argument) == FILES_DIRECTORIES))
             continue;
-        (void)printf("%s--%s", *seen != 0 ? between : "", rows->name);
+        (void)printf("%s--%s", memchr(seen, true, COMMAND_OPTIONS_MAX) != NULL ? between : "",
+                     rows->name);
         if (rows->name[1] == '\0')
             (void)printf("%s-%s", between, rows->name);
-        *seen |= command_option_bit(rows);
+        seen[command_option_index(rows->name)] = true;
     }
 }
 
@@ -82,10 +83,10 @@ print_rows_with(const struct option_row *rows, bool directory, const char *betwe
  * argument. */
 static void print_options_with(bool directory, const char *between)
 {
-    uint64_t seen = 0;
-    print_rows_with(command_options, directory, between, &seen);
+    bool seen[COMMAND_OPTIONS_MAX] = {false};
+    print_rows_with(command_options, directory, between, seen);
     for (const struct command_row *row = commands; row->name != NULL; row++)
-        print_rows_with(row->options, directory, between, &seen);
+        print_rows_with(row->options, directory, between, seen);
 }
 
 /* Print each command that has a verb, such as 'member add', after `separator`. */
