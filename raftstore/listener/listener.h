@@ -243,6 +243,19 @@ void listener_sweep(struct listener *l);
 /* Return the top users among the clients, including those that mounts and gateways report. */
 const struct top_users *listener_top_users(const struct listener *l);
 
+#define LISTENER_OLD_GATEWAYS_MAX 256u
+
+struct listener_gateway {
+    char name[IDENTITY_NAME_BYTES_MAX + 1]; /* The name in its certificate; "" without TLS. */
+    char host[LOCK_HOST_BYTES_MAX + 1];
+    char version[32];
+};
+
+/* List the connected gateways that are too old for the logins of the cluster's users, and return
+ * their number.  The entries are valid until a connection closes. */
+size_t listener_old_gateways(const struct listener *l,
+                             const struct listener_gateway *ret[LISTENER_OLD_GATEWAYS_MAX]);
+
 struct listener_stats {
     unsigned connections;
     unsigned requests; /* Requests in flight. */

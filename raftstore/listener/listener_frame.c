@@ -75,6 +75,7 @@ static int on_hello(struct conn *c, const Hf__ClientHello *h)
     }
     c->access.level = h->level;
     old_mount_note_hello(c, h);
+    old_gateway_note_hello(c, h);
     conn_identify_user(c, h);
     struct listener_leader leader = l->config.leader(l->config.arg);
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;

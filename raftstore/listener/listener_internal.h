@@ -60,8 +60,9 @@ struct conn {
      * (LOCK_LEVEL_IDENTITY). */
     bool is_old_mount;
     char old_mount_host[LOCK_HOST_BYTES_MAX + 1]; /* Host name from the old mount's hello. */
-    struct user_label user;    /* Empty unless the connection belongs to one user. */
-    bool is_shared;            /* The client may report users. */
+    struct listener_gateway *old_gateway; /* Owned; NULL unless a gateway older than 1.0.0. */
+    struct user_label user;               /* Empty unless the connection belongs to one user. */
+    bool is_shared;                       /* The client may report users. */
     struct top_users *report;  /* Owned: the top users of a mount or gateway; NULL = none. */
     unsigned n_report_periods; /* Periods until `report` expires. */
     bool was_stuck;            /* The output has not drained since the last period ended. */
@@ -189,6 +190,10 @@ void conn_take_report(struct conn *c, const Hf__Ping *ping);
 
 /* Update listener.top_users if a period has ended. */
 void listener_sweep_users(struct listener *l, uint64_t now_ms);
+
+/* old_gateways.c --------------------------------------------------------------------------- */
+
+void old_gateway_note_hello(struct conn *c, const Hf__ClientHello *hello);
 
 /* old_mounts.c ----------------------------------------------------------------------------- */
 

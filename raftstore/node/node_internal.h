@@ -172,10 +172,12 @@ struct node {
      * iteration. */
     int64_t wall_offset_ns;
     struct access_policy *policy; /* NULL if no policy is configured. */
+    uint64_t policy_digest;       /* policy_digest() of `policy`; 0 = none. */
     uv_work_t policy_work;        /* Worker job that reloads the policy. */
     bool policy_reading, policy_again;
     /* Policy that the reload job has read; NULL on error, with `policy_message` set. */
     struct policy *policy_read;
+    uint64_t policy_read_digest;
     char *policy_message;
     char leader_address[300];
     uint64_t leader_id;

@@ -2,6 +2,7 @@
  * large policy would stall the event loop. */
 #include "raftstore/node/node_internal.h"
 
+#include "raftstore/auth/policy_digest.h"
 #include "raftstore/base/log.h"
 
 #include <stdlib.h>
@@ -22,6 +23,7 @@ int node_load_policy(struct node *n, char **ret_message)
         return rv;
     }
     policy_log_warnings(policy, n->config.policy);
+    n->policy_digest = policy_digest(policy);
     n->policy = access_policy_new(policy);
     listener_set_policy(n->listener, n->policy);
     return 0;
@@ -30,8 +32,9 @@ int node_load_policy(struct node *n, char **ret_message)
 static void read_job(uv_work_t *job)
 {
     struct node *n = job->data;
-    (void)policy_load(n->config.policy, &n->policy_read,
-                      &n->policy_message); /* On error, policy_read stays NULL. */
+    /* On error, policy_read stays NULL. */
+    if (policy_load(n->config.policy, &n->policy_read, &n->policy_message) == 0)
+        n->policy_read_digest = policy_digest(n->policy_read);
 }
 
 static void take_over(struct node *n)
@@ -46,6 +49,7 @@ static void take_over(struct node *n)
     policy_log_warnings(n->policy_read, n->config.policy);
     access_policy_unref(n->policy);
     n->policy = access_policy_new(n->policy_read);
+    n->policy_digest = n->policy_read_digest;
     n->policy_read = NULL;
     listener_set_policy(n->listener, n->policy);
     LOG_INFO("policy reloaded", "file=%s", file);

@@ -341,6 +341,82 @@ static void check_versions(const struct nodes_report *s, json_t *list)
             other->status->version);
 }
 
+bool health_has_users(const struct nodes_report *s)
+{
+    const struct node_report *top = health_best_node(s);
+    return top != NULL && top->status->has_users;
+}
+
+/* Remove the last problem if it repeats an earlier one. */
+static void drop_duplicate(json_t *list)
+{
+    size_t last = json_array_size(list) - 1, i = 0;
+    while (!json_equal(json_array_get(list, i), json_array_get(list, last)))
+        i++;
+    if (i < last)
+        (void)json_array_remove(list, last);
+}
+
+void health_check_gateways(const struct nodes_report *s, json_t *list)
+{
+    for (const struct node_report *node = s->nodes; node < s->nodes + s->n; node++) {
+        for (size_t i = 0; node->status != NULL && i < node->status->n_old_gateways; i++) {
+            const Hf__OldGateway *g = node->status->old_gateways[i];
+            add(list, "gateway", NULL,
+                "gateway %s%son host %s runs %s, which rejects the logins of the cluster's users "
+                "with 401; upgrade that gateway",
+                g->name, g->name[0] != '\0' ? " " : "", g->host,
+                g->version[0] != '\0' ? g->version : "an old version");
+            drop_duplicate(list); /* A gateway can be connected to several nodes. */
+        }
+    }
+}
+
+static bool reports_policy(const struct node_report *node)
+{
+    return node->status != NULL && node->status->reports_policy;
+}
+
+/* Append the nodes whose policy has this digest.  Return: their number. */
+static unsigned add_policy_group(struct buf *out, const struct nodes_report *s, uint64_t digest)
+{
+    unsigned n = 0;
+    for (const struct node_report *node = s->nodes; node < s->nodes + s->n; node++)
+        if (reports_policy(node) && node->status->policy_digest == digest)
+            buf_printf(out, "%snode %" PRIu64, n++ > 0 ? " and " : "", node->id);
+    return n;
+}
+
+/* The leader's policy decides on commands, so a difference changes rights at the next election. */
+static void check_policies(const struct nodes_report *s, json_t *list)
+{
+    uint64_t digests[QUERY_NODES_MAX];
+    unsigned n = 0;
+    struct buf text = BUF_INIT;
+    for (const struct node_report *node = s->nodes; node < s->nodes + s->n; node++) {
+        bool is_new = reports_policy(node);
+        for (unsigned i = 0; i < n && is_new; i++)
+            is_new = digests[i] != node->status->policy_digest;
+        if (is_new)
+            digests[n++] = node->status->policy_digest;
+    }
+    if (n < 2)
+        return;
+    buf_printf(&text, "the nodes' policies differ: ");
+    for (unsigned i = 0; i < n; i++) {
+        const char *verb = add_policy_group(&text, s, digests[i]) > 1 ? "have" : "has";
+        if (digests[i] == 0)
+            buf_printf(&text, " %s no policy", verb);
+        else
+            buf_printf(&text, " %s policy %016" PRIx64, verb, digests[i]);
+        buf_printf(&text, "%s", i + 1 < n ? ", " : "; ");
+    }
+    buf_printf(&text, "install the same file on every node and reload it, or restart a node that "
+                      "has no policy with --policy");
+    (void)json_array_append_new(list,
+                                json_pack("{ssso}", "problem", "policy", "text", take_text(&text)));
+}
+
 json_t *health_problems(const struct nodes_report *s, int64_t now_s, const struct tls_validity *own)
 {
     json_t *list = json_array();
@@ -360,5 +436,8 @@ json_t *health_problems(const struct nodes_report *s, int64_t now_s, const struc
     if (own != NULL)
         check_expiry(list, NULL, "your own", now_s, own);
     check_versions(s, list);
+    check_policies(s, list);
+    if (health_has_users(s))
+        health_check_gateways(s, list);
     return list;
 }

@@ -54,6 +54,9 @@ void query_nodes_free(struct nodes_report *s);
  * Return: a result for query_nodes_free(), even if no node responded. */
 struct nodes_report *query_nodes_at(struct cli *cli, const char *addresses);
 
+/* Like query_nodes_at(), and also query every member that those nodes list. */
+struct nodes_report *query_nodes_from(struct cli *cli, const char *addresses);
+
 /* Send an admin request to each node that has responded and satisfies `fit`.  The outcome is stored
  * in the node's `admin_status` and `error`. */
 void query_nodes_admin(struct cli *cli,
@@ -105,6 +108,13 @@ void health_print_level(const struct nodes_report *s);
  * @own: the client's tls_context_periods(); NULL = none. */
 json_t *
 health_problems(const struct nodes_report *s, int64_t now_s, const struct tls_validity *own);
+
+/* Return true if the cluster has users, according to health_best_node(). */
+bool health_has_users(const struct nodes_report *s);
+
+/* Add a problem for each connected gateway that is too old for the logins of the cluster's users.
+ * health_problems() includes these only if the cluster has users. */
+void health_check_gateways(const struct nodes_report *s, json_t *list);
 
 /* Add the mount's expiring certificate, CA and CRL to the result of health_problems(). */
 void health_check_mount(json_t *list, int64_t now_s, const struct tls_validity *periods);
