@@ -201,9 +201,13 @@ class StopMount(Fault):
 
 class KillGateway(Fault):
     name = "kill-gateway"
+    among = "gateways"
 
     def begin(self):
-        self.victim = self.rng.choice(self.rig.gateways)
+        gateways = getattr(self.rig, self.among)
+        if not gateways:
+            return None
+        self.victim = self.rng.choice(gateways)
         if not self.victim.process.alive():
             return None
         self.victim.process.kill()
@@ -214,12 +218,17 @@ class KillGateway(Fault):
             self.victim.start()
 
 
+class KillLoginGateway(KillGateway):
+    name = "kill-login-gateway"
+    among = "login_gateways"
+
+
 class StopGateway(Fault):
     name = "stop-gateway"
     seconds = (0.2, 5.0)
 
     def begin(self):
-        self.process = self.rng.choice(self.rig.gateways).process
+        self.process = self.rng.choice(self.rig.gateways + self.rig.login_gateways).process
         if not self.process.alive() or self.process.stopped:
             return None
         self.process.stop()
@@ -604,7 +613,7 @@ class Hup(Fault):
     def begin(self):
         # One that is just starting has no handler yet, and would be killed.
         for p in [n.process for n in self.rig.c.nodes.values()] + \
-                 [g.process for g in self.rig.gateways]:
+                 [g.process for g in self.rig.gateways + self.rig.login_gateways]:
             if time.monotonic() - p.began > 2:
                 p.signal(signal.SIGHUP)
         return "nodes and gateways"
@@ -621,7 +630,7 @@ class Snapshot(Command):
 KINDS = {c.name: c for c in (
     KillNode, KillAll, StopNode, KillMount, KillDaemon, StopDaemon, StopMount, KillGateway, StopGateway,
     KillClient, StopClient, CutNode, CutOneWay, CutBridge, CutHalves, CutClient, BadLink, Split, WallClock,
-    ClockRate, SlowDisk, DiskError, DiskFull, Transfer, Member, Hup, Snapshot, CutRoute)}
+    ClockRate, SlowDisk, DiskError, DiskFull, Transfer, Member, Hup, Snapshot, CutRoute, KillLoginGateway)}
 WEIGHTS = {"kill-node": 4, "stop-node": 2, "cut-node": 3, "kill-all": 1, "disk-full": 1,
            "disk-error": 1, "stop-daemon": 2}
 

@@ -16,4 +16,5 @@ shared_library(
 if get_option('b_sanitize') == 'none'
   test('linear', find_program('test_linear.py'), suite: ['unit', 'slow'], priority: 10, timeout: 300)
   test('file_model', find_program('test_file_model.py'), suite: 'unit')
+  test('logins', find_program('test_logins.py'), suite: 'unit')
 endif

@@ -11,6 +11,7 @@ import tempfile
 import time
 
 import cluster as lib
+import logins
 from cluster import Failed, Process, check, wait_for
 from gateway import Gateway
 from history import Writer
@@ -89,6 +90,7 @@ class Rig:
         self.workers = []   # [Process, mount name, style]
         self.helpers = []   # HTTP and native clients.
         self.gateways = []
+        self.login_gateways = []  # These accept only the cluster's users.
         self.mount_state = {}
         self.restarts = 0
         self.daemon_stopped_at = {}  # By mount name.
@@ -142,12 +144,17 @@ class Rig:
                                          *(("--tls", tls) if tls else ())), nodes,
                         join_env(self.clocks[f"gateway{i}"].env), place=self.host["web"], port=8080 + i)
             self.gateways.append(g)
-        for g in self.gateways:
+            if tls and getattr(o, "users", False):
+                self.login_gateways.append(Gateway(self.c, f"-login{i}", ("--timeout", "3s", "--tls", tls), nodes,
+                                                   place=self.host["web"], port=8090 + i))
+        for g in self.gateways + self.login_gateways:
             g.wait_ready(30)
 
     def start_clients(self):
         self.start_helpers(self.c.addresses())
         self.start_run_users(getattr(self.options, "run_users", 0))
+        if self.login_gateways:
+            self.start_user_client()
         for i in range(self.options.workers):
             self.start_worker(MOUNTS[i % len(MOUNTS)], STYLES[(i // len(MOUNTS)) % len(STYLES)])
         for i in range(getattr(self.options, "wait_workers", 0)):
@@ -220,6 +227,14 @@ class Rig:
             str(self.options.native), "--locks", ",".join(own), "--ttl", str(self.ttl_ms), "--seed",
             str(self.options.seed), "--log", os.path.join(self.directory, "native.hist")],
             place=self.host["native"]))
+
+    def start_user_client(self):
+        self.helpers.append(Process(self.t, "user-client", [
+            os.path.join(os.path.dirname(os.path.abspath(__file__)), "user_client.py"),
+            "--program", self.t.program("holdfast"), "--nodes", self.c.addresses(), "--tls", self.c.tls("node/1"),
+            "--gateways", ",".join(f"127.0.0.1:{g.port}" for g in self.login_gateways),
+            "--seed", str(self.options.seed), "--log", os.path.join(self.directory, logins.FILE_NAME)],
+            place=self.host["web"]))
 
     def start_run_users(self, n):
         """Start n users of `holdfast run` on the host of each mount."""
@@ -366,7 +381,7 @@ class Rig:
             if time.monotonic() > end:
                 raise Failed(f"mounts do not come back: {self.mount_state}")
             time.sleep(0.1)
-        for g in self.gateways:
+        for g in self.gateways + self.login_gateways:
             if not g.process.alive():
                 g.start()
             g.wait_ready(30)
