@@ -10,6 +10,7 @@
 #define HOST_GATEWAY_LISTEN    "127.0.0.1:8080"
 #define HOST_GATEWAY_PASSWORDS "/etc/holdfast/passwords"
 #define HOST_GATEWAY_POLICY    "/etc/holdfast/gateway-policy.json"
+#define GATEWAY_FIRST_USER     "app"
 #define JOIN_STATE_FILE        "join.json" /* The invitation and the names of a completed HTTPS setup. */
 
 /* ---- host_gateway.c -------------------------------------------------------------------------- */
@@ -35,6 +36,12 @@ int host_serve_https(const struct cli *cli, const char *names, unsigned port, co
 /* Read gateway.conf, which may be missing.  The caller always calls config_file_deinit(). */
 int host_read_gateway(struct config_file *ret);
 
+/* ---- gateway_first_user.c -------------------------------------------------------------------- */
+
+/* Create the configured password file, with GATEWAY_FIRST_USER only if the cluster confirms that it
+ * has no users.  Warns if the cluster does not respond. */
+int gateway_create_passwords(const struct config_file *config, uint64_t timeout_ms);
+
 /* ---- gateway_user.c -------------------------------------------------------------------------- */
 
 /* Add a user with a generated password and the roles in `opt`.  Creates the configured policy and
@@ -42,6 +49,10 @@ int host_read_gateway(struct config_file *ret);
 int gateway_add_user(const struct config_file *config,
                      const char *name,
                      const struct cli_admin_options *opt);
+
+/* Create the configured policy and password file without users, if they are missing.  A running
+ * gateway can then get its first local user without a restart. */
+int gateway_add_no_user(const struct config_file *config);
 
 /* Return a user's password or hash, which the caller frees, or NULL if there is no such user. */
 char *gateway_password(const struct config_file *config, const char *name);

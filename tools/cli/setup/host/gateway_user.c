@@ -26,11 +26,12 @@
 #define NAME_BYTES_MAX 64u
 #define RELOAD_MS      10000
 #define DEFAULT_ROLE   "user"
+#define NO_USER_FILES  HOST_GATEWAY_CONF " does not set 'passwords' and 'policy' to absolute paths"
 
 /* Users are bound by name, because "*" would also match every subject of a later token issuer. */
 static const char first_policy[] =
     "{\"version\": 1, \"roles\": {\"" DEFAULT_ROLE "\": {\"allow\": "
-    "[{\"verbs\": [\"read\", \"acquire\"], \"paths\": [\"/\"]}]}}, \"bindings\": []}";
+    "[{\"verbs\": [\"read\", \"acquire\"], \"paths\": [\"/\"]}]}}, \"bindings\": []}\n";
 
 /* Return a file's text, `missing` if it does not exist, or NULL if it is unreadable. */
 static char *read_file(const char *path, const char *missing)
@@ -157,18 +158,43 @@ static char *with_user(const char *path, const char *name, char **ret_why)
     return text;
 }
 
+static bool has_user_files(const struct config_file *config)
+{
+    const char *passwords = config_file_value(config, "passwords");
+    const char *policy = config_file_value(config, "policy");
+    return passwords != NULL && policy != NULL && passwords[0] == '/' && policy[0] == '/';
+}
+
+static int create_file(const char *path, const char *text)
+{
+    return access(path, F_OK) == 0 ? EXIT_DONE : write_file(path, text);
+}
+
+int gateway_add_no_user(const struct config_file *config)
+{
+    if (!has_user_files(config))
+        return cli_fail(EXIT_REFUSED, "cannot create the gateway's password file: " NO_USER_FILES
+                                      ".  Set them, and retry");
+    int fd = cert_lock(), code = create_file(config_file_value(config, "policy"), first_policy);
+    if (code == EXIT_DONE)
+        code = create_file(config_file_value(config, "passwords"), "");
+    cert_unlock(fd);
+    return code;
+}
+
 int gateway_add_user(const struct config_file *config,
                      const char *name,
                      const struct cli_admin_options *opt)
 {
     const char *passwords = config_file_value(config, "passwords");
     const char *policy = config_file_value(config, "policy");
-    if (passwords == NULL || policy == NULL || passwords[0] != '/' || policy[0] != '/')
+    if (!has_user_files(config))
         return cli_fail(EXIT_REFUSED,
-                        "cannot add the user '%s': " HOST_GATEWAY_CONF
-                        " does not set 'passwords' and 'policy' to absolute paths.  Set them, or "
-                        "join with a token from 'holdfast cluster invite gateway --name NAME'",
-                        name);
+                        "cannot add the user '%s': " NO_USER_FILES ".  Set them, or "
+                        "join with a token from 'holdfast cluster invite gateway --name NAME'.  "
+                        "For a login that needs no local files, run 'holdfast user add %s --path "
+                        "PATH' on a node",
+                        name, name);
     int fd = cert_lock(), code;
     char *why = NULL, *old = gateway_password(config, name),
          *text = with_user(passwords, name, &why);

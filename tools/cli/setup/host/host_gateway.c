@@ -13,7 +13,6 @@
 
 #define HEADING    "# A gateway of a Holdfast cluster: see holdfast-gateway(8).\n"
 #define HTTPS_PORT 8443u
-#define FIRST_USER "app"
 #define CA_FILE    HOST_GATEWAY_TLS "/ca.crt"
 #define CRT_FILE   HOST_GATEWAY_TLS "/tls.crt"
 #define KEY_FILE   HOST_GATEWAY_TLS "/tls.key"
@@ -180,17 +179,24 @@ static int start_https(bool needs_restart)
     return host_start_gateway();
 }
 
-static void print_curl(const char *url, bool has_cluster_ca, const char *password)
+static void
+print_curl(const char *url, bool has_cluster_ca, const char *password, const char *passwords)
 {
     char *pair =
-        password != NULL ? xasprintf(FIRST_USER ":%s", password) : xstrdup("USER:PASSWORD");
+        password != NULL ? xasprintf(GATEWAY_FIRST_USER ":%s", password) : xstrdup("USER:PASSWORD");
     char *login = advice_quote(pair);
     const char *quote = strchr(url, '[') != NULL ? "'" : "";
     (void)printf("The gateway is at %s, and its web UI at %s/ui.  To list the locks, run:\n\n"
                  "    curl %s-u %s %s%s/locks%s\n\n"
-                 "%sTo add a user, run 'holdfast gateway add-user NAME' here.\n",
+                 "%sTo add a user to all gateways, run 'holdfast user add NAME --path PATH' on "
+                 "a node.\n",
                  url, url, has_cluster_ca ? "--cacert " CA_FILE " " : "", login, quote, url, quote,
                  has_cluster_ca ? "Clients on other hosts need a copy of ca.crt.  " : "");
+    if (password != NULL)
+        (void)printf("The user " GATEWAY_FIRST_USER " exists only on this gateway, and is not "
+                     "confined to a path.  To remove it, delete its line from %s, and reload the "
+                     "gateway.\n",
+                     passwords);
     free(login);
     free(pair);
 }
@@ -200,7 +206,7 @@ static void print_access(const struct cli *cli,
                          const char *names,
                          struct address address)
 {
-    char text[300], *field = gateway_password(config, FIRST_USER);
+    char text[300], *field = gateway_password(config, GATEWAY_FIRST_USER);
     const char *password = field != NULL && field[0] != '$' ? field : NULL; /* '$' starts a hash. */
     const char *crt = config_file_value(config, "tls-cert");
     bool has_cluster_ca = crt != NULL && strcmp(crt, CRT_FILE) == 0;
@@ -209,9 +215,10 @@ static void print_access(const struct cli *cli,
     if (cli->json)
         host_set_result(json_pack("{s:s, s:s, s:s*, s:s*, s:s*}", "gateway", HOST_GATEWAY_CONF,
                                   "url", url, "ca_file", has_cluster_ca ? CA_FILE : NULL, "user",
-                                  password != NULL ? FIRST_USER : NULL, "password", password));
+                                  password != NULL ? GATEWAY_FIRST_USER : NULL, "password",
+                                  password));
     else
-        print_curl(url, has_cluster_ca, password);
+        print_curl(url, has_cluster_ca, password, config_file_value(config, "passwords"));
     free(url);
     free(field);
 }
@@ -227,7 +234,7 @@ int host_serve_https(const struct cli *cli, const char *names, unsigned port, co
         code = write_https(&config, is_new_address ? &listen : NULL, clients, &changed);
     const char *passwords = config_file_value(&config, "passwords");
     if (code == EXIT_DONE && passwords != NULL && access(passwords, F_OK) < 0) {
-        code = gateway_add_user(&config, FIRST_USER, &(struct cli_admin_options){0});
+        code = gateway_create_passwords(&config, cli->timeout_ms);
         changed = true;
     }
     publish_ca();
