@@ -15,7 +15,7 @@
 /* State of a request that waits for the access token keys (JWKS) to be refreshed.  It outlives the
  * request if the client disconnects. */
 struct keys_wait {
-    struct jwks_waiter waiter;
+    struct auth_waiter waiter;
     struct http_request *request; /* NULL after the client disconnects. */
     void (*next)(struct http_request *request);
 };
@@ -184,7 +184,7 @@ bool auth_require_ui(struct http_request *request)
 
 /* ---- Authentication ---------------------------------------------------------------------- */
 
-static void on_keys(struct jwks_waiter *waiter);
+static void on_keys(struct auth_waiter *waiter);
 
 static void on_gone(struct http_request *request)
 {
@@ -222,7 +222,7 @@ static bool excuse_login(struct http_request *request, const struct authenticato
 }
 
 static int check_credentials(struct http_request *request,
-                             struct jwks_waiter *waiter,
+                             struct auth_waiter *waiter,
                              struct authenticator_refusal *ret_refusal)
 {
     /* The authenticator does not limit the failed logins of an unknown address. */
@@ -240,7 +240,7 @@ static void authenticate(struct http_request *request,
     int rv = 0;
     if (request->caller == NULL) {
         struct keys_wait *e = again == NULL ? xcalloc(1, sizeof *e) : NULL;
-        struct jwks_waiter *waiter = e != NULL ? &e->waiter : NULL;
+        struct auth_waiter *waiter = e != NULL ? &e->waiter : NULL;
         if (e != NULL)
             *e = (struct keys_wait){.waiter = {.fn = on_keys}, .request = request, .next = next};
         rv = check_credentials(request, waiter, &refusal);
@@ -259,7 +259,7 @@ static void authenticate(struct http_request *request,
         next(request);
 }
 
-static void on_keys(struct jwks_waiter *waiter)
+static void on_keys(struct auth_waiter *waiter)
 {
     struct keys_wait *e = (struct keys_wait *)(void *)waiter; /* `waiter` is the first member. */
     struct http_request *request = e->request;

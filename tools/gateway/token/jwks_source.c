@@ -13,7 +13,7 @@
 /* Maximum number of unusable keys that an error message lists. The log lists all of them. */
 #define EXPLAINED_MAX 3
 
-LIST_HEAD(waiters, jwks_waiter);
+LIST_HEAD(waiters, auth_waiter);
 
 struct jwks_source {
     uv_loop_t *loop;
@@ -200,7 +200,7 @@ static void finish_close(struct jwks_source *s)
 static void wake(struct jwks_source *s)
 {
     struct waiters now = LIST_HEAD_INITIALIZER(now);
-    struct jwks_waiter *w;
+    struct auth_waiter *w;
     while ((w = LIST_FIRST(&s->waiters)) != NULL) {
         LIST_REMOVE(w, entry);
         LIST_INSERT_HEAD(&now, w, entry);
@@ -377,7 +377,7 @@ bool jwks_source_may_refetch(const struct jwks_source *source)
     return !source->closing && (source->fetching || due);
 }
 
-bool jwks_source_refetch(struct jwks_source *source, struct jwks_waiter *waiter)
+bool jwks_source_refetch(struct jwks_source *source, struct auth_waiter *waiter)
 {
     assert(!waiter->waits);
     if (!jwks_source_may_refetch(source))
@@ -390,14 +390,6 @@ bool jwks_source_refetch(struct jwks_source *source, struct jwks_waiter *waiter)
     waiter->waits = true;
     LIST_INSERT_HEAD(&source->waiters, waiter, entry);
     return true;
-}
-
-void jwks_waiter_cancel(struct jwks_waiter *waiter)
-{
-    if (!waiter->waits)
-        return;
-    waiter->waits = false;
-    LIST_REMOVE(waiter, entry);
 }
 
 void jwks_source_reload(struct jwks_source *source)

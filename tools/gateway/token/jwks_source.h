@@ -15,12 +15,12 @@
 #define HOLDFAST_TOOLS_GATEWAY_TOKEN_JWKS_SOURCE_H
 
 #include "raftstore/base/clock.h"
+#include "tools/gateway/token/auth_waiter.h"
 #include "tools/gateway/token/jwks.h"
 #include "tools/gateway/token/jwks_fetch.h"
 
 #include <stdbool.h>
 #include <stdint.h>
-#include <sys/queue.h>
 #include <uv.h>
 
 struct jwks_source;
@@ -39,15 +39,6 @@ struct jwks_source_config {
     /* Called from the loop after each attempt to refresh the keys; may be NULL. */
     void (*on_refresh)(void *arg);
     void *arg;
-};
-
-/* A waiter for the completion of a fetch. The caller owns it and sets `fn`. */
-struct jwks_waiter {
-    /* Called once from the loop when the fetch finishes; the caller then verifies its token
-     * again. */
-    void (*fn)(struct jwks_waiter *waiter);
-    LIST_ENTRY(jwks_waiter) entry; /* Private: link in the key source's list of waiters. */
-    bool waits;                    /* Private: true from the refetch until `fn` runs. */
 };
 
 /* Create a source and fetch the keys once. Blocks for up to twice timeout_ms.
@@ -87,13 +78,10 @@ uint64_t jwks_source_generation(const struct jwks_source *source);
 /* For a token with an unknown key (JWT_NO_KEY), start or join a fetch if the rate limit allows.
  * Return: true if waiter->fn will be called once, for a final check of the token; false if the
  * token should be rejected now. */
-bool jwks_source_refetch(struct jwks_source *source, struct jwks_waiter *waiter);
+bool jwks_source_refetch(struct jwks_source *source, struct auth_waiter *waiter);
 
 /* Return true if jwks_source_refetch() would start or join a fetch. */
 bool jwks_source_may_refetch(const struct jwks_source *source);
-
-/* Cancel a waiter so that `fn` is not called. Safe if it is not waiting. */
-void jwks_waiter_cancel(struct jwks_waiter *waiter);
 
 /* Fetch the keys now, regardless of intervals (SIGHUP). */
 void jwks_source_reload(struct jwks_source *source);

@@ -8,7 +8,7 @@ struct password_job {
     struct password_attempt *attempt;
     struct buf peer;
     uint64_t round; /* Jobs run in the order of their rounds. An address has one job per round. */
-    LIST_HEAD(, jwks_waiter) waiters;
+    LIST_HEAD(, auth_waiter) waiters;
 };
 
 struct password_queue {
@@ -39,7 +39,7 @@ static struct bytes peer_of(const struct password_job *job)
 /* Remove a job, wake its waiters and free it. */
 static void finish(struct password_queue *q, struct password_job *job)
 {
-    struct jwks_waiter *waiter;
+    struct auth_waiter *waiter;
     TAILQ_REMOVE(&q->jobs, job, entry);
     q->n_jobs--;
     while ((waiter = LIST_FIRST(&job->waiters)) != NULL) {
@@ -119,7 +119,7 @@ static struct password_job *add_job(struct password_queue *q, struct bytes peer)
 bool password_queue_add(struct password_queue *queue,
                         struct password_attempt *attempt,
                         struct bytes peer,
-                        struct jwks_waiter *waiter)
+                        struct auth_waiter *waiter)
 {
     assert(!waiter->waits && queue->closed == NULL);
     struct password_job *job = TAILQ_FIRST(&queue->jobs);

@@ -9,7 +9,9 @@
 #define HOLDFAST_TOOLS_GATEWAY_TOKEN_PASSWORD_QUEUE_H
 
 #include "raftstore/auth/passwords.h"
-#include "tools/gateway/token/jwks_source.h"
+#include "tools/gateway/token/auth_waiter.h"
+
+#include <uv.h>
 
 #define PASSWORD_QUEUE_JOBS_MAX      512u   /* Pending verifications in total. */
 #define PASSWORD_QUEUE_PEER_JOBS_MAX 32u    /* Pending verifications per client address. */
@@ -30,7 +32,7 @@ struct password_queue *password_queue_new(uv_loop_t *loop, password_queue_fn *do
 bool password_queue_add(struct password_queue *queue,
                         struct password_attempt *attempt,
                         struct bytes peer,
-                        struct jwks_waiter *waiter);
+                        struct auth_waiter *waiter);
 
 /* Drop the queued verifications and wake their waiters. Once the running one has finished, free the
  * queue and call `closed` with the `arg` of password_queue_new(), possibly before returning. */

@@ -26,7 +26,7 @@ struct rig {
     uv_loop_t loop;
     struct authenticator *guard;
     struct authenticator_config config;
-    struct jwks_waiter waiter;
+    struct auth_waiter waiter;
     int n_woken;
     bool closed;
     char keys[64];
@@ -61,7 +61,7 @@ static void write_keys(struct rig *rig, const char *name)
     free(text);
 }
 
-static void on_woken(struct jwks_waiter *waiter)
+static void on_woken(struct auth_waiter *waiter)
 {
     ((struct rig *)((char *)waiter - offsetof(struct rig, waiter)))->n_woken++;
 }
@@ -522,7 +522,7 @@ static void test_callers_are_anonymous_without_a_key_set(void **state)
 static int enter_basic_with(struct rig *rig,
                             const char *peer,
                             const char *credentials,
-                            struct jwks_waiter *waiter,
+                            struct auth_waiter *waiter,
                             struct authenticator_caller **caller,
                             struct authenticator_refusal *r)
 {
@@ -643,7 +643,7 @@ static void test_basic_authentication_accepts_passwords_and_tokens(void **state)
 
 /* A request with a password. */
 struct login {
-    struct jwks_waiter waiter;
+    struct auth_waiter waiter;
     struct rig *rig;
     const char *peer;
     char credentials[2048];
@@ -651,7 +651,7 @@ struct login {
     int position;    /* 1 for the first request of the rig that was woken, and so on. */
 };
 
-static void try_login(struct login *l, struct jwks_waiter *waiter)
+static void try_login(struct login *l, struct auth_waiter *waiter)
 {
     struct authenticator_caller *caller = NULL;
     struct authenticator_refusal r;
@@ -660,7 +660,7 @@ static void try_login(struct login *l, struct jwks_waiter *waiter)
     authenticator_caller_unref(caller);
 }
 
-static void on_login_woken(struct jwks_waiter *waiter)
+static void on_login_woken(struct auth_waiter *waiter)
 {
     struct login *l = (struct login *)(void *)waiter;
     l->position = ++l->rig->n_woken;

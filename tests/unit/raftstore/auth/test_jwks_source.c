@@ -148,7 +148,7 @@ struct rig {
     uv_loop_t loop;
     struct jwks_source *source;
     struct jwks_source_config config;
-    struct jwks_waiter waiter;
+    struct auth_waiter waiter;
     int n_woken;
     bool closed;
     char file[64];
@@ -181,7 +181,7 @@ static void write_file(const char *path, const char *text)
     assert_int_equal(rename(new, path), 0);
 }
 
-static void on_woken(struct jwks_waiter *waiter)
+static void on_woken(struct auth_waiter *waiter)
 {
     struct rig *rig = (struct rig *)((char *)waiter - offsetof(struct rig, waiter));
     rig->n_woken++;
@@ -309,8 +309,8 @@ static void test_keys_are_loaded_from_a_file(void **state)
     /* A canceled waiter is not called.  Closing the source calls the remaining waiter. */
     fake_ns += 5000 * NS_PER_MS;
     assert_true(jwks_source_refetch(rig.source, &rig.waiter));
-    jwks_waiter_cancel(&rig.waiter);
-    jwks_waiter_cancel(&rig.waiter);
+    auth_waiter_cancel(&rig.waiter);
+    auth_waiter_cancel(&rig.waiter);
     int n_woken = rig.n_woken;
     fake_ns += 5000 * NS_PER_MS;
     assert_true(jwks_source_refetch(rig.source, &rig.waiter));
