@@ -168,6 +168,8 @@ void listener_add_requester(struct buf *line, const struct listener_requester *a
 /* Return the connection of a pending request, or NULL if the client has disconnected. */
 const struct stream *listener_request_stream(const struct listener *l, uint64_t request_id);
 bool listener_request_is_admin(const struct listener *l, uint64_t request_id);
+/* Return true if the client of a pending request has the admin right. */
+bool listener_request_may_admin(struct listener *l, uint64_t request_id);
 /* Return the query of a pending read, or NULL for another request or a disconnected client. */
 const Hf__Query *listener_request_query(const struct listener *l, uint64_t request_id);
 /* Add a field to the audit record of a pending admin request. */

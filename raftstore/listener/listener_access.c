@@ -103,7 +103,8 @@ bool conn_may_query(struct conn *c, const Hf__Query *q, bool responding, struct 
     struct listener *l = c->listener;
     struct access *a = conn_access(c);
     struct access_denial denial;
-    if (a->rights == NULL)
+    /* Without a policy, every query is allowed except the one that reveals digests. */
+    if (a->rights == NULL && q->what != HF__QUERY__WHAT__USERS)
         return true;
     const struct lock_table *table = responding ? l->config.state(l->config.arg).table : NULL;
     if (access_query(a, table, q, &denial) == ACCESS_YES)

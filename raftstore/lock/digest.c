@@ -262,16 +262,28 @@ void digest_file_name(struct lock_table *t, const struct file_name *name, bool a
     mix_add(t, &m, add);
 }
 
-void digest_record(struct lock_table *t, const struct registry_record *r, bool add)
+static struct mix mix_record(const struct registry_record *r)
 {
-    if (t->mute)
-        return;
     struct mix m = mix_begin(OBJECT_RECORD);
     mix_pair(&m, r->node_id, r->state);
     mix_bytes(&m, r->name);
     mix_bytes(&m, r->key);
-    mix_bytes(&m, r->certificate);
+    mix_bytes(&m, r->value);
+    return m;
+}
+
+void digest_record(struct lock_table *t, const struct registry_record *r, bool add)
+{
+    if (t->mute)
+        return;
+    struct mix m = mix_record(r);
     mix_add(t, &m, add);
+}
+
+uint64_t digest_of_record(const struct registry_record *r)
+{
+    struct mix m = mix_record(r);
+    return m.hi ^ m.lo;
 }
 
 void digest_receipt(struct lock_table *t, uint64_t key, uint64_t until_ns, bool add)

@@ -21,6 +21,8 @@ void digest_receipt(struct lock_table *t, uint64_t key, uint64_t until_ns, bool 
 /* Return the key of the receipt for a request of type `op`, which `id` and `number` identify. */
 uint64_t digest_request(enum lock_op op, struct bytes owner, struct bytes id, uint64_t number);
 void digest_record(struct lock_table *t, const struct registry_record *r, bool add);
+/* Return a hash of a record, without changing the digest. */
+uint64_t digest_of_record(const struct registry_record *r);
 void digest_alias(struct lock_table *t, uint64_t token, uint64_t hold_token, bool add);
 void digest_info(struct lock_table *t, const struct node_info *i, bool add);
 void digest_file(struct lock_table *t, const struct small_file *f, bool add);

@@ -1,13 +1,14 @@
 #include "raftstore/lock/registry.h"
 
 #include "raftstore/lock/layer_record.h"
+#include "raftstore/lock/registry_users.h"
 #include "raftstore/lock/restore.h"
 
 #include <errno.h>
 #include <stdlib.h>
 
 struct registry_entry {
-    struct registry_record record; /* Its strings follow the struct in one allocation. */
+    struct registry_record record; /* Must be first.  Its strings follow the entry. */
     RB_ENTRY(registry_entry) link;
 };
 
@@ -70,6 +71,17 @@ registry_next(const struct lock_table *t, struct bytes name, struct bytes key)
     return e != NULL ? &e->record : NULL;
 }
 
+static struct registry_entry *entry_of(const struct registry_record *r)
+{
+    return (struct registry_entry *)(uintptr_t)r;
+}
+
+const struct registry_record *registry_after(const struct registry_record *r)
+{
+    const struct registry_entry *e = next(entry_of(r));
+    return e != NULL ? &e->record : NULL;
+}
+
 enum registry_state registry_state(const struct lock_table *t, struct bytes name, struct bytes key)
 {
     const struct registry_record *r = registry_find(t, name, key);
@@ -98,23 +110,39 @@ bool registry_may_import(const struct lock_table *t, struct bytes name, struct b
 
 /* ---- Changes ---- */
 
+/* Add a record to the digest and the totals, or subtract it from them. */
+static void count(struct lock_table *t, const struct registry_record *r, bool add)
+{
+    digest_record(t, r, add);
+    if (!registry_is_user(r->name))
+        t->n_records = add ? t->n_records + 1 : t->n_records - 1;
+    else if (r->state < REGISTRY_REMOVED)
+        t->users_version =
+            add ? t->users_version + digest_of_record(r) : t->users_version - digest_of_record(r);
+}
+
 static void drop(struct lock_table *t, struct registry_entry *e)
 {
-    digest_record(t, &e->record, false);
+    count(t, &e->record, false);
     (void)RB_REMOVE(registry_tree, &t->registry, e);
-    t->n_records--;
     free(e);
 }
 
-/* Add or replace a record.  The strings of `r` may belong to the record that it replaces. */
-static enum lock_code put(struct lock_table *t, struct registry_record r, enum registry_state state)
+void registry_drop(struct lock_table *t, const struct registry_record *r)
+{
+    drop(t, entry_of(r));
+}
+
+enum lock_code
+registry_put(struct lock_table *t, struct registry_record r, enum registry_state state)
 {
     struct registry_entry *old = find(t, r.name, r.key);
     bool uses_reserve = state >= REGISTRY_REMOVED || r.key.size == 0 || t->importing;
-    if (old == NULL && t->n_records >= (uses_reserve ? 2 : 1) * REGISTRY_RECORDS_MAX)
+    if (old == NULL && !registry_is_user(r.name) &&
+        t->n_records >= (uses_reserve ? 2 : 1) * REGISTRY_RECORDS_MAX)
         return LOCK_LIMIT;
-    struct registry_entry *e = xmalloc(sizeof *e + r.name.size + r.key.size + r.certificate.size);
-    struct bytes *strings[] = {&r.name, &r.key, &r.certificate};
+    struct registry_entry *e = xmalloc(sizeof *e + r.name.size + r.key.size + r.value.size);
+    struct bytes *strings[] = {&r.name, &r.key, &r.value};
     char *p = (char *)(e + 1);
     for (unsigned i = 0; i < sizeof strings / sizeof strings[0]; i++) {
         if (strings[i]->size > 0)
@@ -127,8 +155,7 @@ static enum lock_code put(struct lock_table *t, struct registry_record r, enum r
     if (old != NULL)
         drop(t, old);
     (void)RB_INSERT(registry_tree, &t->registry, e);
-    t->n_records++;
-    digest_record(t, &e->record, true);
+    count(t, &e->record, true);
     return LOCK_OK;
 }
 
@@ -138,16 +165,16 @@ restrict_entry(struct lock_table *t, struct registry_entry *e, enum registry_sta
 {
     if (e->record.state >= state)
         return;
-    digest_record(t, &e->record, false);
+    count(t, &e->record, false);
     e->record.state = state;
-    digest_record(t, &e->record, true);
+    count(t, &e->record, true);
 }
 
 /* Restrict one key, or all keys of the name if the key is empty. */
 static enum lock_code
 restrict_keys(struct lock_table *t, struct registry_record r, enum registry_state state)
 {
-    if (find(t, r.name, r.key) == NULL && put(t, r, state) != LOCK_OK)
+    if (find(t, r.name, r.key) == NULL && registry_put(t, r, state) != LOCK_OK)
         return LOCK_LIMIT;
     for (struct registry_entry *e = find(t, r.name, r.key); has_name(e, r.name); e = next(e))
         if (r.key.size == 0 || bytes_equal(e->record.key, r.key))
@@ -160,7 +187,7 @@ static enum lock_code issue(struct lock_table *t, struct registry_record r)
     const struct registry_record *old = registry_find(t, r.name, r.key);
     if (old != NULL && old->state >= REGISTRY_REMOVED)
         return LOCK_BROKEN;
-    if (put(t, r, REGISTRY_RECORDED) != LOCK_OK)
+    if (registry_put(t, r, REGISTRY_RECORDED) != LOCK_OK)
         return LOCK_LIMIT;
     for (struct registry_entry *e = seek(t, r.name, bytes_str("")); has_name(e, r.name);
          e = next(e))
@@ -190,23 +217,26 @@ static enum lock_code import(struct lock_table *t, struct registry_record r)
 {
     const struct registry_record *old = registry_find(t, r.name, r.key);
     if (registry_may_import(t, r.name, r.key))
-        return put(t, r, REGISTRY_RECORDED);
+        return registry_put(t, r, REGISTRY_RECORDED);
     if (old == NULL || old->node_id != 0)
         return LOCK_OK;
-    r.certificate = old->certificate;
-    return put(t, r, (enum registry_state)old->state);
+    r.value = old->value;
+    return registry_put(t, r, (enum registry_state)old->state);
 }
 
 static bool is_valid(const struct lock_table *t, struct registry_record r)
 {
     return t->level >= LOCK_LEVEL_REGISTRY && r.name.size > 0 &&
            r.name.size <= REGISTRY_NAME_BYTES_MAX && r.key.size <= REGISTRY_NAME_BYTES_MAX &&
-           r.certificate.size <= REGISTRY_CERTIFICATE_BYTES_MAX;
+           r.value.size <= REGISTRY_VALUE_BYTES_MAX;
 }
 
 enum lock_code registry_apply(struct lock_table *t, const struct lock_command *c)
 {
-    struct registry_record r = {c->owner, c->host, c->note, c->node_id, REGISTRY_UNKNOWN};
+    struct registry_record r = {
+        .name = c->owner, .key = c->host, .value = c->note, .node_id = c->node_id};
+    if (is_valid(t, r) && t->level >= LOCK_LEVEL_USERS && registry_is_user(r.name))
+        return registry_users_apply(t, c->limit, r);
     if (!is_valid(t, r) || (r.key.size == 0 && c->limit < REGISTRY_REVOKE))
         return LOCK_INVALID;
     struct registry_entry *old = find(t, r.name, r.key);
@@ -221,18 +251,18 @@ enum lock_code registry_apply(struct lock_table *t, const struct lock_command *c
         if (old == NULL)
             return LOCK_NOT_FOUND;
         r.node_id = old->record.node_id;
-        return put(t, r, (enum registry_state)old->record.state);
+        return registry_put(t, r, (enum registry_state)old->record.state);
     case REGISTRY_REVOKE:
         return restrict_keys(t, r, REGISTRY_REVOKED);
     case REGISTRY_FORGET:
         if (old != NULL && old->record.state < REGISTRY_REMOVED &&
-            bytes_equal(old->record.certificate, r.certificate))
+            bytes_equal(old->record.value, r.value))
             drop(t, old);
         return LOCK_OK;
     case REGISTRY_ADD_NODE:
         if (old != NULL && old->record.state == REGISTRY_REVOKED)
             return LOCK_BROKEN;
-        return put(t, r, REGISTRY_EXCLUDED);
+        return registry_put(t, r, REGISTRY_EXCLUDED);
     case REGISTRY_REMOVE_NODE:
         return remove_node(t, r);
     default:
@@ -246,7 +276,17 @@ enum lock_code registry_merge(struct lock_table *t, struct registry_record r)
         return LOCK_INVALID;
     enum registry_state state = registry_state(t, r.name, r.key);
     bool is_new = find(t, r.name, r.key) == NULL && (state < REGISTRY_REMOVED || r.state == state);
-    return is_new || r.state > state ? put(t, r, (enum registry_state)r.state) : LOCK_OK;
+    return is_new || r.state > state ? registry_put(t, r, (enum registry_state)r.state) : LOCK_OK;
+}
+
+enum lock_code registry_replace(struct lock_table *t, struct registry_record r)
+{
+    if (!is_valid(t, r) || r.state == REGISTRY_UNKNOWN)
+        return LOCK_INVALID;
+    const struct registry_record *old = registry_find(t, r.name, r.key);
+    return old != NULL && old->state >= REGISTRY_REMOVED
+               ? LOCK_BROKEN
+               : registry_put(t, r, (enum registry_state)r.state);
 }
 
 void registry_unbind_nodes(struct lock_table *t)
@@ -276,7 +316,7 @@ int registry_import(struct lock_table *t, const struct lock_row *row)
     if (!is_valid(t, r) || r.state == REGISTRY_UNKNOWN || r.state > REGISTRY_REVOKED ||
         find(t, r.name, r.key) != NULL)
         return -EINVAL;
-    return put(t, r, (enum registry_state)r.state) == LOCK_OK ? 0 : -EINVAL;
+    return registry_put(t, r, (enum registry_state)r.state) == LOCK_OK ? 0 : -EINVAL;
 }
 
 void registry_digest(struct lock_table *sum, const struct lock_table *t)

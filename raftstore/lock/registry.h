@@ -1,27 +1,35 @@
-/* The registry of identities: which keys the cluster has issued, and which it refuses.
+/* The registry of identities: which credentials the cluster has issued, and which it refuses.
  *
  * The registry is part of the lock table, so it is replicated, and snapshots and backups contain
- * it.  A record is about one key of a name such as "mount/web1".  The record with the empty key is
- * about all keys of that name that have no record.  The table does not interpret certificates.
+ * it.  A record is about one key of a name.  There are two kinds of record:
+ *
+ *   name                      key                       value
+ *   "mount/web1" and others   a public key's digest     its certificate
+ *   "user/pay"                a password's digest       the user's paths (registry_users.h)
+ *
+ * The record with the empty key is about all keys of that name that have no record.  The table does
+ * not interpret values.
  *
  * Only a leader creates LOCK_OP_REGISTER.  Its fields are `limit` (enum registry_action), `owner`
- * (the name), `host` (the key), `note` (the certificate) and `node_id`.  Each action is idempotent. */
+ * (the name), `host` (the key), `note` (the value) and `node_id`.  Each action is idempotent. */
 #ifndef HOLDFAST_LOCK_REGISTRY_H
 #define HOLDFAST_LOCK_REGISTRY_H
 
 #include "raftstore/lock/lock.h"
 
-#define REGISTRY_NAME_BYTES_MAX        96u /* Also the limit for a key. */
-#define REGISTRY_CERTIFICATE_BYTES_MAX 8192u
-/* Revocations and removals have room for as many again. */
+#define REGISTRY_NAME_BYTES_MAX  96u /* Also the limit for a key. */
+#define REGISTRY_VALUE_BYTES_MAX 8192u
+/* Most records of certificates.  Revocations and removals have room for as many again. */
 #define REGISTRY_RECORDS_MAX 100000u
 
 enum registry_state {
-    REGISTRY_UNKNOWN = 0,  /* There is no record. */
-    REGISTRY_RECORDED = 1, /* A rotation moves the key to the new CA. */
-    REGISTRY_EXCLUDED = 2, /* The key is accepted, but a rotation does not move it. */
-    REGISTRY_REMOVED = 3,  /* The node was removed.  The key is refused unless it is a member's. */
-    REGISTRY_REVOKED = 4,  /* The key is refused.  This state is final. */
+    REGISTRY_UNKNOWN = 0, /* There is no record. */
+    /* The name's current key: a user's newest password, or a key that a CA rotation moves. */
+    REGISTRY_RECORDED = 1,
+    /* The key is still accepted: a user's older password, or a key that a CA rotation leaves. */
+    REGISTRY_EXCLUDED = 2,
+    REGISTRY_REMOVED = 3, /* The node was removed.  The key is refused unless it is a member's. */
+    REGISTRY_REVOKED = 4, /* The key is refused.  This state is final. */
 };
 
 enum registry_action {
@@ -37,12 +45,21 @@ enum registry_action {
      * A removal also excludes the administrators' keys on that node's host. */
     REGISTRY_ADD_NODE = 7,
     REGISTRY_REMOVE_NODE = 8,
+    /* These and REGISTRY_REVOKE apply to users, from LOCK_LEVEL_USERS on (registry_users.h). */
+    REGISTRY_ADD_USER = 9,
+    REGISTRY_ADD_PASSWORD = 10,
+    REGISTRY_FINISH_ROTATION = 11,
+    REGISTRY_SET_PATHS = 12,
+    REGISTRY_REMOVE_USER = 13,
 };
 
 struct registry_record {
-    struct bytes name, key, certificate;
-    uint64_t node_id; /* The node whose host has the private key; 0 = none. */
-    uint32_t state;   /* enum registry_state. */
+    struct bytes name, key, value;
+    union {
+        uint64_t node_id; /* Of a certificate: the node whose host has the private key; 0 = none. */
+        uint64_t serial;  /* Of a user: orders its changes (registry_users.h). */
+    };
+    uint32_t state; /* enum registry_state. */
 };
 
 /* Return the record of a key, or the first one after it in the order of names and keys, or NULL.
@@ -51,6 +68,9 @@ const struct registry_record *
 registry_find(const struct lock_table *t, struct bytes name, struct bytes key);
 const struct registry_record *
 registry_next(const struct lock_table *t, struct bytes name, struct bytes key);
+
+/* Return the record after one that the registry has returned, or NULL. */
+const struct registry_record *registry_after(const struct registry_record *r);
 
 /* Return the state of a key, which is that of its name if the key has no record. */
 enum registry_state registry_state(const struct lock_table *t, struct bytes name, struct bytes key);
@@ -65,8 +85,17 @@ bool registry_may_import(const struct lock_table *t, struct bytes name, struct b
  * state wins. */
 enum lock_code registry_merge(struct lock_table *t, struct registry_record r);
 
+/* Like registry_merge(), but `r` replaces a record that refuses nothing.  Return: LOCK_BROKEN if
+ * the key's own record is revoked or removed. */
+enum lock_code registry_replace(struct lock_table *t, struct registry_record r);
+
 /* For the rest of the lock table. */
 struct lock_row;
+/* Add or replace a record.  The strings of `r` may belong to the record that it replaces. */
+enum lock_code
+registry_put(struct lock_table *t, struct registry_record r, enum registry_state state);
+/* Delete a record that the registry has returned. */
+void registry_drop(struct lock_table *t, const struct registry_record *r);
 enum lock_code registry_apply(struct lock_table *t, const struct lock_command *c);
 /* Drop the keys of the members, because a restored cluster can give their ids to other hosts. */
 void registry_unbind_nodes(struct lock_table *t);

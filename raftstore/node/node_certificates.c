@@ -143,7 +143,7 @@ static void record(const struct certificate_call *c)
     struct node *n = c->node;
     char uri[IDENTITY_URI_BYTES_MAX + 1];
     char id[sizeof uri + TLS_KEY_BYTES];
-    if (strlen(c->request->certificate) > REGISTRY_CERTIFICATE_BYTES_MAX)
+    if (strlen(c->request->certificate) > REGISTRY_VALUE_BYTES_MAX)
         return;
     if (n->certificates == NULL)
         n->certificates = json_object();

@@ -47,7 +47,7 @@ static bool is_bound(const struct node *n, struct bytes name)
     bool found = false;
     for (const struct registry_record *r = registry_next(t, name, bytes_str(""));
          r != NULL && bytes_equal(r->name, name) && !found; r = registry_next(t, name, r->key)) {
-        char *pem = xasprintf("%.*s", (int)r->certificate.size, (const char *)r->certificate.data);
+        char *pem = xasprintf("%.*s", (int)r->value.size, (const char *)r->value.data);
         found = r->state == REGISTRY_RECORDED && node_certificates_issued(n, pem);
         free(pem);
     }

@@ -385,7 +385,7 @@ static void row_record(struct snapshot_cursor *c, struct lock_row *r)
 {
     bytes(c, "name", &r->record.name);
     bytes(c, "key_id", &r->record.key);
-    bytes(c, "certificate", &r->record.certificate);
+    bytes(c, "certificate", &r->record.value);
     u64(c, "node_id", &r->record.node_id);
     u32(c, "state", &r->record.state);
 }

@@ -82,6 +82,13 @@ const struct stream *listener_request_stream(const struct listener *l, uint64_t 
     return &streams[pending.caller];
 }
 
+bool listener_request_may_admin(struct listener *l, uint64_t request_id)
+{
+    (void)l;
+    (void)request_id;
+    return pending.caller != PKI_MEMBER;
+}
+
 void listener_add_requester(struct buf *line, const struct listener_requester *a)
 {
     (void)line;

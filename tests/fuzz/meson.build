@@ -22,6 +22,7 @@ fuzz_admin_node = fuzz_json + files(
   '../../raftstore/node/node_certificates.c',
   '../../raftstore/node/node_identities.c',
   '../../raftstore/node/node_trust.c',
+  '../../raftstore/node/node_users.c',
   'admin_node.c',
   'quiet_io.c',
 )

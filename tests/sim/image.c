@@ -68,7 +68,7 @@ static int image_visit(void *arg, const struct lock_row *row)
     case LOCK_ROW_RECORD:
         r->record.name = keep(i, r->record.name);
         r->record.key = keep(i, r->record.key);
-        r->record.certificate = keep(i, r->record.certificate);
+        r->record.value = keep(i, r->record.value);
         break;
     case LOCK_ROW_RECEIPT:
     case LOCK_ROW_ALIAS:
