@@ -227,6 +227,40 @@ static void feature_level_blocker_is_reported(void **state)
     assert_keeper(&c, "node 2");
 }
 
+static void differing_policies_are_reported(void **state)
+{
+    struct cluster c;
+    (void)state;
+    set_up(&c);
+    c.status[0].reports_policy = c.status[1].reports_policy = true;
+    assert_healthy(&c, 0);
+    c.status[0].policy_digest = c.status[1].policy_digest = 7;
+    assert_healthy(&c, 0); /* Node 3 is too old to report its policy. */
+    c.status[2].reports_policy = true;
+    assert_problem(&c, "policy", 0, "node 1 and node 2 have|node 3 has no policy");
+    c.status[2].policy_digest = 8;
+    assert_problem(&c, "policy", 0, "node 3 has policy");
+}
+
+static void old_gateway_of_any_node_is_reported_once_if_there_are_users(void **state)
+{
+    struct cluster c;
+    Hf__OldGateway gateway = HF__OLD_GATEWAY__INIT, *list[] = {&gateway};
+    (void)state;
+    set_up(&c);
+    gateway.name = "gw";
+    gateway.host = "web\n";
+    gateway.version = "0.9.0";
+    for (unsigned i = 2; i > 0; i--) {
+        c.status[i].old_gateways = list;
+        c.status[i].n_old_gateways = 1;
+        c.status[0].has_users = false;
+        assert_healthy(&c, 0);
+        c.status[0].has_users = true;
+        assert_problem(&c, "gateway", 0, "gateway gw|web\\x0a|0.9.0");
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -237,6 +271,8 @@ int main(void)
         cmocka_unit_test(expiry_is_relative_to_the_lifetime),
         cmocka_unit_test(versions_may_differ_for_a_day),
         cmocka_unit_test(feature_level_blocker_is_reported),
+        cmocka_unit_test(differing_policies_are_reported),
+        cmocka_unit_test(old_gateway_of_any_node_is_reported_once_if_there_are_users),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
