@@ -128,6 +128,8 @@ static char *remedy_of(const char *word, const char *host)
         {"disk", "free up disk space on %s"},
         {"forwarded", "open that port of %s to all clients, in its firewall and on the route"},
         {"versions", "install the newest version on all nodes, one at a time"},
+        {"gateway", "install the nodes' version on the gateway's host, and restart the gateway"},
+        {"policy", "compare the file that 'policy' names in " HOST_NODE_CONF " on each node"},
     };
     for (unsigned i = 0; i < sizeof remedies / sizeof remedies[0]; i++) {
         const char *text = remedies[i][1], *gap = strstr(text, "%s");
@@ -391,6 +393,7 @@ void doctor_cluster(struct doctor *d, const struct doctor_node *node)
     if (code == EXIT_DONE) {
         int64_t end_ms = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_MS);
         doctor_checked(d, xasprintf("the cluster of %u node%s", s->n, s->n == 1 ? "" : "s"));
+        d->has_users = health_has_users(s);
         bool explained = take_reasons(d, s);
         take_problems(d, s, node, explained, doctor_membership(d, s, node));
         check_views(d, s);

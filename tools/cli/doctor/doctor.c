@@ -23,7 +23,7 @@ static int rank_of(const char *word)
     } ranks[] = {{"no-member", -1},      {"other-ca", -1},     {"revoked", -1},
                  {"member-address", -1}, {"node-address", -1}, {"not-enabled", 4},
                  {"majority", 1},        {"cluster", 1},       {"not-mounted", 2},
-                 {"gateway-down", 2},    {"mount-away", 3}};
+                 {"gateway-down", 2},    {"mount-away", 3},    {"unconfined-user", 5}};
     for (unsigned i = 0; i < sizeof ranks / sizeof ranks[0]; i++)
         if (strcmp(ranks[i].word, word) == 0)
             return ranks[i].rank;
@@ -258,6 +258,7 @@ int cli_doctor(struct cli *cli, const struct cli_options *options, int n, char *
         report_no_cluster(&d, &node, &route);
     cli_disconnect(cli); /* The client borrows from `node` and `route`, so close it first. */
     doctor_services(&d, &node);
+    doctor_users(&d);
     if (route.mount != NULL)
         doctor_platform(&d);
     bool well = json_array_size(d.findings) == 0;

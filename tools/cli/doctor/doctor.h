@@ -10,6 +10,7 @@
  *     check_access.c    whether the cluster accepts and renews this host's certificates
  *     check_addresses.c the node addresses with which clients start
  *     check_cluster.c   node status, connectivity and clocks
+ *     check_users.c     a local user of the gateway that is not confined like the cluster's users
  *     check_members.c   the number of voters, and the membership of this host's node */
 #ifndef HOLDFAST_TOOLS_CLI_DOCTOR_DOCTOR_H
 #define HOLDFAST_TOOLS_CLI_DOCTOR_DOCTOR_H
@@ -23,6 +24,7 @@ struct doctor {
     char **node_args;       /* Node options given after "--"; NULL = use those of the service. */
     bool is_named;          /* The user specified a cluster or mount. */
     bool has_default_route; /* Commands find the cluster without options, through /locks. */
+    bool has_users;         /* The cluster is known to have users. */
     json_t *findings;
     json_t *looked_at;    /* Descriptions of the things checked. */
     json_t *skipped;      /* A message for each check that this user lacks the permission to run. */
@@ -175,6 +177,11 @@ void doctor_cluster(struct doctor *d, const struct doctor_node *node);
 
 /* Check the names that are stored in the cluster, which has a quorum. */
 void doctor_names(struct doctor *d);
+
+/* ---- check_users.c --------------------------------------------------------------------------- */
+
+/* Check the local users of this host's gateway.  Call it after doctor_cluster(). */
+void doctor_users(struct doctor *d);
 
 /* ---- check_members.c ------------------------------------------------------------------------- */
 
