@@ -65,6 +65,7 @@ type lease struct {
 type member struct {
 	hold     request
 	deadline time.Duration // Guarded by lease.mu.
+	denial   error         // Why a renewal was denied, until one succeeds. Guarded by lease.mu.
 }
 
 func (m *member) loss(cause error) error {
@@ -198,6 +199,9 @@ func (l *lease) update(change func()) (time.Duration, error) {
 	left := first.deadline - now()
 	if l.err == nil && l.atMost > 0 && now()-l.started >= l.atMost {
 		l.err = first.loss(fmt.Errorf("it was held for longer than AtMost (%v)", l.atMost))
+	}
+	if l.err == nil && left <= 0 && first.denial != nil {
+		l.err = first.loss(first.denial)
 	}
 	if l.err == nil && left <= 0 {
 		if l.renewalErr == nil {

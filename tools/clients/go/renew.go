@@ -119,9 +119,12 @@ func (l *lease) renew(
 	case err != nil:
 	case r.renews(body.Token) && body.Handover != "": // An adopter can shorten a detached lease.
 	case r.renews(body.Token):
-		_, err = l.update(func() { m.deadline = clamp(r.expiry()-ttl/10, m.deadline, 2*forever) })
+		_, err = l.update(func() { m.deadline, m.denial = clamp(r.expiry()-ttl/10, m.deadline, 2*forever), nil })
 	case r.status == http.StatusConflict:
 		_, err = l.update(func() { l.err = m.loss(r.err()) })
+	case r.status == http.StatusUnauthorized, r.status == http.StatusForbidden:
+		err = r.err()
+		_, _ = l.update(func() { m.denial = fmt.Errorf("its renewal was denied (HTTP %d): %w", r.status, err) })
 	default:
 		err = r.err()
 	}

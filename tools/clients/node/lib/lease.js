@@ -92,6 +92,7 @@ class Lease {
     this._done = undefined;
     this._released = false;
     this._renewalError = "no response";
+    this._denials = holds.map(() => ""); // Why a member's renewal was denied, until one succeeds.
     /** @type {string | undefined} */
     this._note = undefined;
     this._queue = Promise.resolve();
@@ -262,9 +263,13 @@ class Lease {
   /** Returns the time until the deadline, or 0 if the lock is not held.  A passed deadline is final. */
   _remaining() {
     if (this._outcome) return 0;
-    const time = now(), left = Math.min(...this._deadlines) - time;
-    if (time - this._started >= this._atMost) this._lose(`it was held for longer than atMost (${this._atMost} s)`);
-    else if (left <= 0) this._lose(`the lease was not renewed in time: ${this._renewalError}`);
+    const time = now(), first = Math.min(...this._deadlines), left = first - time;
+    if (time - this._started >= this._atMost) {
+      this._lose(`it was held for longer than atMost (${this._atMost} s)`);
+    } else if (left <= 0) {
+      const denial = this._denials.find((text, index) => text && this._deadlines[index] === first);
+      this._lose(denial || `the lease was not renewed in time: ${this._renewalError}`);
+    }
     return this._outcome ? 0 : left;
   }
 
@@ -304,6 +309,11 @@ class Lease {
     this.check();
     if (reply.status === 409) this._stop(new LockLostError(`lost lock "${body.lock_id}": ${detailOf(reply)}`));
     const expiry = reply.body.token === body.token ? expiryOf(reply, "renewed") : undefined;
+    if (reply.status === 401 || reply.status === 403) {
+      this._denials[index] = `its renewal was denied (HTTP ${reply.status}): ${detailOf(reply)}`;
+    } else if (expiry !== undefined) {
+      this._denials[index] = "";
+    }
     if (expiry !== undefined && !fields.handover) { // An adopter can shorten a detached lease.
       this._deadlines[index] = Math.max(this._deadlines[index], expiry - ttl / 10);
     }

@@ -83,6 +83,7 @@ class Lease:
         self._context = contextvars.copy_context()  # Renewals can call the application's token function.
         self._term = ttl  # The TTL of the latest renewal.
         self._deadlines: dict[str, float] = {}
+        self._denials: dict[str, str] = {}  # Why a member's renewal was denied, until one succeeds.
         self._stops = itertools.count()  # next() is atomic, so only one of several threads sends the release.
         self._loss = ""
 
@@ -112,7 +113,8 @@ class Lease:
             return 0
         left = min(self._deadlines.values()) - time
         if left <= 0:
-            self._lose(f"the lease was not renewed in time: {self._renewal_error}")
+            denial = self._denials.get(min(self._deadlines, key=self._deadlines.__getitem__))
+            self._lose(denial or f"the lease was not renewed in time: {self._renewal_error}")
             return 0
         return left
 
@@ -227,9 +229,12 @@ class Lease:
         expiry = response.expiry("renewed")
         if self.remaining() and response.status == 409:
             self._lose(response.detail())
+        if response.status in (401, 403):
+            self._denials[name] = f"its renewal was denied (HTTP {response.status}): {response.detail()}"
         self.check()
         if expiry is None or response.body.get("token") != self.tokens[name]:
             raise response.error(failed)
+        self._denials.pop(name, None)
         return expiry
 
     async def set_note(self, note: str) -> None:

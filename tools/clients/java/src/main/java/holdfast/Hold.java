@@ -42,6 +42,7 @@ final class Hold {
     private final ReentrantLock turn = new ReentrantLock();
     // Guarded by this.
     private final Map<String, Long> deadlines = new HashMap<>();
+    private final Map<String, String> denials = new HashMap<>(); // Why a renewal was denied, until one succeeds.
     private final Set<Thread> interruptible = new HashSet<>();
     private State state = State.HELD;
     private String lostName;
@@ -94,8 +95,8 @@ final class Hold {
             } else if (options.atMost > 0 && time - started >= options.atMost) {
                 markLost(names.get(0), "it was held for longer than atMost (" + Duration.ofNanos(options.atMost) + ")");
             } else if (time >= deadline()) {
-                markLost(Collections.min(deadlines.entrySet(), Map.Entry.comparingByValue()).getKey(),
-                    "the lease was not renewed in time: " + reason);
+                String name = Collections.min(deadlines.entrySet(), Map.Entry.comparingByValue()).getKey();
+                markLost(name, denials.getOrDefault(name, "the lease was not renewed in time: " + reason));
             }
         }
         return state;
@@ -256,6 +257,10 @@ final class Hold {
         synchronized (this) {
             if (response.status == 409) {
                 markLost(name, response.detail());
+            } else if (response.status == 401 || response.status == 403) {
+                denials.put(name, "its renewal was denied (HTTP " + response.status + "): " + response.detail());
+            } else if (response.renews(tokens.get(name))) {
+                denials.remove(name);
             }
             // An adopter can shorten a detached lease, so a detach does not move the deadline.
             if (state() == State.HELD && response.renews(tokens.get(name)) && !body.has("handover")) {

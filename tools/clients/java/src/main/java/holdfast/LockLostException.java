@@ -1,6 +1,6 @@
 package holdfast;
 
-/** The lock was broken or was not renewed in time, so another client may hold it. */
+/** The lock was broken, or its renewal was denied or too late, so another client may hold it. */
 public final class LockLostException extends HoldfastException {
     private static final long serialVersionUID = 1;
 
