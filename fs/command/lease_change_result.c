@@ -178,6 +178,8 @@ static int finish_change(struct lease_change *a, const struct client_result *r)
 
 static int finish_renewal(struct lease_change *a, const struct client_result *r)
 {
+    if (a->lease != NULL && a->lease->deadline != NULL)
+        client_lease_note_denial(a->lease->deadline, r);
     return errno_of(a, r) == 0 ? lease_change_renewed(a, r) : finish_change(a, r);
 }
 

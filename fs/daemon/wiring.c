@@ -207,9 +207,9 @@ static void on_own_event(struct fs *fs, const Hf__Event *event)
         lease_changed(h);
         lease_end(h, loss_cause(LOSS_NONE));
     } else if (event->type == LOCK_EFFECT_ENDED) {
-        revalidate_gone_lease(
-            fs, h,
-            (struct loss_cause){loss_reason_of_code(event->code), pack_bytes(event->broken_by)});
+        revalidate_gone_lease(fs, h,
+                              (struct loss_cause){.reason = loss_reason_of_code(event->code),
+                                                  .broken_by = pack_bytes(event->broken_by)});
     } else if (event->type == LOCK_EFFECT_RENEWED) {
         leases_observed(h, client_lease_start_ns(event->deadline_ns, event->ttl_ms),
                         event->session_id, event->ttl_ms, event->deadline_ns);

@@ -30,6 +30,11 @@ static void log_loss(
         [LOSS_UNCONFIRMED] = "unconfirmed",
     };
     assert(cause.reason < sizeof names / sizeof names[0]);
+    if (cause.denial != NULL) {
+        LOG_WARN(message, "path=%s token=%" PRIu64 " reason=denied why=%s pid=%u", log_quote(path),
+                 token, log_quote(bytes_str(cause.denial)), pid);
+        return;
+    }
     bool has_requester = cause.broken_by.size > 0;
     LOG_WARN(message, "path=%s token=%" PRIu64 " reason=%s%s%s pid=%u", log_quote(path), token,
              names[cause.reason], has_requester ? " by=" : "",

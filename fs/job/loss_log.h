@@ -21,6 +21,8 @@ enum loss_reason {
 struct loss_cause {
     enum loss_reason reason;
     struct bytes broken_by; /* Empty if unknown. */
+    /* With LOSS_EXPIRED: why the cluster denied the lease's renewal; NULL if it did not. */
+    const char *denial;
 };
 
 static inline struct loss_cause loss_cause(enum loss_reason reason)

@@ -535,6 +535,8 @@ void lease_end(struct lease *h, struct loss_cause why)
         return;
     set_state(h, LEASE_ENDED);
     h->for_request = false;
+    if (why.reason == LOSS_EXPIRED && h->deadline != NULL)
+        why.denial = client_lease_denial(h->deadline);
     if (why.reason != LOSS_NONE || h->is_taken)
         lease_report(h, h->is_taken ? loss_cause(LOSS_RELEASED) : why);
     h->lost = why.reason != LOSS_NONE;

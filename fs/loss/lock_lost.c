@@ -305,7 +305,8 @@ static void on_taken_away(struct fs *fs, const Hf__Event *event, enum loss_reaso
     struct lock_owner *l;
     while ((l = lock_owner_find_holder(fs, pack_bytes(event->owner))) != NULL)
         /* The next iteration finds any other local owner that relied on the same hold. */
-        lock_lost(fs, l, (struct loss_cause){reason, pack_bytes(event->broken_by)});
+        lock_lost(fs, l,
+                  (struct loss_cause){.reason = reason, .broken_by = pack_bytes(event->broken_by)});
 }
 
 /* Handle a hold that has moved with the file `event->file_id`. */

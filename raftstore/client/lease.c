@@ -42,6 +42,7 @@ struct client_lease {
     bool uncertain;       /* A renewal that may shorten the lease has an unknown outcome. */
     uint64_t n_uncertain; /* Total renewals that ended with an unknown outcome. */
     bool keep;
+    char *denial;                  /* Owned; see client_lease_denial(). */
     struct lease_renewal *renewal; /* Auto-renewal in flight; NULL = none. */
     struct boot_timer end;         /* Fires at the deadline. */
     struct boot_timer renew;       /* Fires when the next auto-renewal is due. */
@@ -292,6 +293,8 @@ extend(struct client_lease *l, uint64_t stamp_ns, uint64_t ttl_ms, uint64_t dead
         l->stamp_ns = stamp_ns;
         l->n_clusters = l->client->n_clusters;
         raise_cap(l);
+        free(l->denial);
+        l->denial = NULL;
     }
     set_deadline(l);
     schedule_renewal(l, renewal_due_ms(l));
@@ -328,6 +331,7 @@ static void on_renewed(void *arg, const struct client_result *r)
     if (l == NULL)
         return;
     l->renewal = NULL;
+    client_lease_note_denial(l, r);
     if (sets_ttl && (r->status != 0 || r->result->code != LOCK_OK))
         client_lease_shortened(l, r->status != 0 || client_is_session_loss(r->result->code)
                                       ? CLIENT_LEASE_UNKNOWN
@@ -510,6 +514,7 @@ void client_lease_free(struct client_lease *l)
     boot_timer_stop(&l->client->timers, &l->renew);
     if (l->renewal != NULL)
         l->renewal->lease = NULL;
+    free(l->denial);
     free(l->path);
     free(l);
 }
@@ -527,6 +532,19 @@ void client_lease_renewed(struct client_lease *l,
 {
     if (l->deadline_boot_ns != 0 && deadline_boot_ns != 0)
         extend(l, stamp_ns, ttl_ms, deadline_boot_ns);
+}
+
+void client_lease_note_denial(struct client_lease *l, const struct client_result *r)
+{
+    if (r->status != -EPERM)
+        return;
+    free(l->denial);
+    l->denial = xstrdup(r->text[0] != '\0' ? r->text : "not authorized");
+}
+
+const char *client_lease_denial(const struct client_lease *l)
+{
+    return l->denial;
 }
 
 void client_lease_shorten(struct client_lease *l, uint64_t ttl_ms)

@@ -97,6 +97,14 @@ void client_lease_renewed(struct client_lease *l,
                           uint64_t ttl_ms,
                           uint64_t deadline_boot_ns);
 
+/* Pass the result of a renewal that this object did not send, so that a denial is remembered. */
+void client_lease_note_denial(struct client_lease *l, const struct client_result *r);
+
+/* Return the cluster's error message if it has denied a renewal since the last successful one, or
+ * else NULL.  A denial does not end the lease: it is valid until its deadline, and auto-renewal
+ * continues, because the policy may change again.  Also valid after the loss. */
+const char *client_lease_denial(const struct client_lease *l);
+
 /* Call before sending a renewal with a new ttl, which may shorten the lease. Until its response
  * arrives, the local deadline is at most `ttl_ms` from now, because other renewals may execute
  * before it. The caller must then call client_lease_shortened() or free the lease. */

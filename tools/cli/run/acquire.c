@@ -246,6 +246,12 @@ static int begin_to_hold(struct run *r, bool *ret_retry)
     r->held = status == 0;
     if (r->held)
         return EXIT_DONE;
+    if (status == -EPERM) { /* The policy has changed while this process waited. */
+        int code = cli_fail(EXIT_NOT_ALLOWED, "run: %s", r->denial);
+        run_release(r);
+        r->grant.n = 0;
+        return code;
+    }
     run_release(r);
     if (r->timed_out && cli_wait_left_ms() > 0) {
         /* The release may still take effect, so the retry must not be granted the same hold. */

@@ -65,7 +65,9 @@ static void on_hold_response(void *arg, const struct client_result *result)
     h->deadline_boot_ns = done ? result->deadline_boot_ns : 0;
     h->status = result->status;
     h->code = result->status == 0 ? result->result->code : 0;
-    r->timed_out |= result->status != 0;
+    r->timed_out |= result->status != 0 && result->status != -EPERM;
+    if (result->status == -EPERM)
+        (void)snprintf(r->denial, sizeof r->denial, "not authorized: %s", result->text);
     r->all_replied = --r->n_in_flight == 0;
 }
 
@@ -73,6 +75,7 @@ static void on_hold_response(void *arg, const struct client_result *result)
 static void submit_for_each(struct run *r, Hf__Command *command)
 {
     r->all_replied = r->timed_out = false;
+    r->denial[0] = '\0';
     command->outcome = r->result;
     command->run_ms = r->run_ms;
     for (unsigned i = 0; i < r->grant.n; i++) {
@@ -138,6 +141,8 @@ static void on_kept(void *arg, const struct client_result *result)
 {
     struct run_hold *h = arg;
     h->renewing = false;
+    if (h->lease != NULL)
+        client_lease_note_denial(h->lease, result);
     if (h->lease == NULL || result->status != 0)
         return; /* The next lease check retries. */
     if (result->result->code == LOCK_OK) {
@@ -198,6 +203,8 @@ static int begin_leases(struct run *r)
     /* A signal may have arrived together with the cluster's response. */
     if (r->cli->interrupted)
         return -EINTR;
+    if (r->denial[0] != '\0')
+        return -EPERM;
     if (!all_replied)
         return -ETIMEDOUT;
     r->least_boot_ns = now_boot_ns() + r->opt->at_least_ms * NS_PER_MS;
@@ -238,6 +245,16 @@ uint64_t run_hold_deadline_boot_ns(const struct run *r)
         first_ns = end_ns < first_ns ? end_ns : first_ns;
     }
     return first_ns;
+}
+
+const char *run_hold_denial(const struct run *r)
+{
+    for (unsigned i = 0; i < r->grant.n; i++) {
+        const struct client_lease *lease = r->holds[i].lease;
+        if (lease != NULL && client_lease_denial(lease) != NULL)
+            return client_lease_denial(lease);
+    }
+    return NULL;
 }
 
 bool run_hold_is_live(const struct run *r)
@@ -319,6 +336,12 @@ static void warn_not_released(const struct run *r)
                    (unsigned long long)longest_ttl_ms(r));
 }
 
+static void warn_denied(const struct run *r, const char *action)
+{
+    (void)cli_fail(0, "cannot %s: %s; they expire within %llu ms", action, r->denial,
+                   (unsigned long long)longest_ttl_ms(r));
+}
+
 void run_release(struct run *r)
 {
     Hf__Command command = HF__COMMAND__INIT;
@@ -330,6 +353,8 @@ void run_release(struct run *r)
         r, &command); /* If interrupted, session-bound holds expire with the session. */
     if (r->timed_out)
         warn_not_released(r);
+    else if (r->denial[0] != '\0' && r->held && !r->lost) /* Otherwise the cause is reported. */
+        warn_denied(r, "release the locks");
 }
 
 static void on_close_timeout(uv_timer_t *timer)
@@ -385,6 +410,8 @@ void run_hold_end(struct run *r, int exit_code)
      * end of the minimum hold time. */
     submit_for_each(r, &command);
     leave_note(r, exit_code);
+    if (r->denial[0] != '\0')
+        warn_denied(r, "renew the locks for the rest of --at-least");
 }
 
 void run_hold_deinit(struct run *r)

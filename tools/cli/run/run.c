@@ -92,13 +92,17 @@ static char *names_and_tokens(const struct run *r)
 const char run_lost_silence[] = "expired because the cluster did not respond in time";
 const char run_lost_unknown[] = "the cluster no longer has the lock";
 
-/* This function can wait for a file system, so it is called only after the job has been signaled. */
-static const char *explain_loss(const struct run *r, const char *why)
+/* Return a more precise reason than `why`, which the caller frees.  This function can wait for a file
+ * system, so it is called only after the job has been signaled. */
+static char *explain_loss(const struct run *r, const char *why)
 {
-    if (why == run_lost_silence && r->cli->socket != NULL && access(r->cli->socket, F_OK) < 0 &&
-        errno == ENOENT)
-        return "expired after the file system was unmounted";
-    return why;
+    if (why != run_lost_silence)
+        return xstrdup(why);
+    if (r->cli->socket != NULL && access(r->cli->socket, F_OK) < 0 && errno == ENOENT)
+        return xstrdup("expired after the file system was unmounted");
+    if (run_hold_denial(r) != NULL)
+        return xasprintf("expired because its renewal was denied: %s", run_hold_denial(r));
+    return xstrdup(why);
 }
 
 void run_lose(struct run *r, const char *why)
@@ -114,7 +118,8 @@ void run_lose(struct run *r, const char *why)
     if (!is_signaled)
         child_stop(&r->child, loss_signal(r));
     AUTO_FREE char *names = names_and_tokens(r);
-    AUTO_FREE char *event = xasprintf("%s: lock lost: %s", names, explain_loss(r, why));
+    AUTO_FREE char *reason = explain_loss(r, why);
+    AUTO_FREE char *event = xasprintf("%s: lock lost: %s", names, reason);
     report_signal(r, event, loss_signal(r));
 }
 
@@ -410,8 +415,8 @@ static int hold_and_run_it(struct run *r)
     bool overslept = !r->lost && r->child.pid != 0 && !run_hold_is_live(r);
     if (overslept || (ran && !r->lost && run_hold_was_taken(r))) {
         char *names = names_and_tokens(r);
-        (void)cli_fail(0, "%s: lock lost before %s exited: %s", names, r->command[0],
-                       explain_loss(r, overslept ? run_lost_silence : run_lost_unknown));
+        AUTO_FREE char *reason = explain_loss(r, overslept ? run_lost_silence : run_lost_unknown);
+        (void)cli_fail(0, "%s: lock lost before %s exited: %s", names, r->command[0], reason);
         free(names);
         r->lost = true;
     }

@@ -361,6 +361,7 @@ struct run {
     /* `all_replied`: every request for the held locks has completed.  `timed_out`: at least one of
      * them got no response. */
     bool all_replied, timed_out;
+    char denial[300]; /* Why the cluster denied one of those requests; "" if it denied none. */
     /* The check after the command's exit. */
     unsigned n_verifying;   /* Number of queries in flight. */
     bool is_verified;       /* All queries have completed. */
@@ -435,7 +436,8 @@ bool run_uses_leases(const struct run *r);
 
 /* Start holding the granted locks.  On success they last for --at-least even if this process dies.
  *
- * Return: 0, -EINTR, -ETIMEDOUT, or -ESTALE if the locks have already expired. */
+ * Return: 0, -EINTR, -ETIMEDOUT, -EPERM with r->denial, or -ESTALE if the locks have already
+ * expired. */
 int run_hold_begin(struct run *r);
 
 /* Return the local deadline of the lock that expires first, without its grace period; 0 if it is lost. */
@@ -443,6 +445,9 @@ uint64_t run_hold_deadline_boot_ns(const struct run *r);
 
 /* Renew the lease `i` of the grant for --ttl, unless it lasts longer.  Return: as client_command(). */
 int run_renew_lease(struct run *r, unsigned i, client_result_cb cb, void *arg);
+
+/* Return why the cluster has denied the renewal of a lease, or NULL. */
+const char *run_hold_denial(const struct run *r);
 
 /* Return true if the locks are still valid according to the local clock. */
 bool run_hold_is_live(const struct run *r);
