@@ -1,12 +1,11 @@
 /* Build the response to a STATUS query: a node's Raft state, counts and statistics. */
 #include "raftstore/node/node_internal.h"
 
-#include "raftstore/auth/login.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/proc.h"
 #include "raftstore/base/version.h"
 #include "raftstore/history/history.h"
-#include "raftstore/lock/registry.h"
+#include "raftstore/lock/registry_users.h"
 #include "raftstore/lock/view.h"
 #include "raftstore/replica/translate.h"
 #include "raftstore/tls/expiry.h"
@@ -143,15 +142,6 @@ metrics_fill(struct node *n, struct arena *arena, const struct listener_stats *l
     s->store_p99_us = st.commit_p99_us;
 }
 
-static bool has_users(const struct lock_table *t)
-{
-    struct bytes kind = bytes_str(LOGIN_KIND);
-    const struct registry_record *r = registry_next(t, kind, bytes_str(""));
-    while (r != NULL && r->state >= REGISTRY_REMOVED)
-        r = registry_next(t, r->name, r->key);
-    return r != NULL && r->name.size > kind.size && memcmp(r->name.data, kind.data, kind.size) == 0;
-}
-
 static void add_old_gateways(const struct listener *l, struct arena *arena, Hf__Status *s)
 {
     const struct listener_gateway *found[LISTENER_OLD_GATEWAYS_MAX];
@@ -207,7 +197,7 @@ Hf__Status *status_make(struct node *n, struct arena *arena)
     s->level_rises_ms = replica_level_rises_ms(n->replica, clock_mono_ns(clock_system()));
     s->tables_differ = v.tables_differ;
     s->reason = (char *)(uintptr_t)node_readiness_reason(n);
-    s->has_users = has_users(replica_table(n->replica));
+    s->has_users = registry_users_next(replica_table(n->replica), NULL) != NULL;
     s->reports_policy = true;
     s->policy_digest = n->policy_digest;
     add_old_gateways(n->listener, arena, s);

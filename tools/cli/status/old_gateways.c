@@ -1,17 +1,11 @@
 #include "tools/cli/status/old_gateways.h"
 
-#include "tools/cli/core/paths.h"
-
 #include <stdio.h>
 
 void old_gateways_warn(struct cli *cli, const struct client *connected)
 {
     struct client_info info = client_info(connected);
     json_auto_t *problems = json_array();
-    if (cli->tls_dir == NULL)
-        cli->tls_dir = HOST_NODE_TLS;
-    if (cli_load_tls(cli) != EXIT_DONE)
-        return;
     struct nodes_report *s = query_nodes_from(cli, info.address);
     health_check_gateways(s, problems);
     query_nodes_free(s);

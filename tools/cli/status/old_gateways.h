@@ -7,8 +7,8 @@
 /* Query all nodes, and print a warning on stderr for each such gateway.  Nodes that do not respond
  * are skipped.
  *
- * @connected: a client that has just received a response from the cluster, with the certificate in
- * cli->tls_dir or, if that is NULL, with the certificate of this host's node. */
+ * @connected: a client that has just received a response from the cluster, with the TLS settings
+ * of `cli`. */
 void old_gateways_warn(struct cli *cli, const struct client *connected);
 
 #endif
