@@ -202,6 +202,14 @@ struct bytes passwords_find_name(const struct passwords *passwords, struct bytes
     return found;
 }
 
+bool passwords_has_hash(const struct passwords *passwords, struct bytes name)
+{
+    for (size_t i = 0; i < passwords->n; i++)
+        if (passwords->list[i].hash != NULL && bytes_equal(passwords->list[i].name, name))
+            return true;
+    return false;
+}
+
 bool passwords_may_verify(const struct passwords *passwords, struct bytes password)
 {
     /* libcrypt would ignore everything after a NUL. */
@@ -260,6 +268,11 @@ void password_attempt_verify(struct password_attempt *attempt)
 struct bytes password_attempt_name(const struct password_attempt *attempt)
 {
     return buf_bytes(&attempt->name);
+}
+
+struct bytes password_attempt_password(const struct password_attempt *attempt)
+{
+    return bytes_of(attempt->password.data, attempt->password.size - 1);
 }
 
 bool password_attempt_equal(const struct password_attempt *a, const struct password_attempt *b)

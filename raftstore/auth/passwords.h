@@ -49,6 +49,10 @@ bool passwords_match(const struct passwords *passwords, struct bytes name, struc
 /* Return the file's copy of `name`, or empty if no line has that name. */
 struct bytes passwords_find_name(const struct passwords *passwords, struct bytes name);
 
+/* Return true if `name` has a hashed password.  The time reveals that, so call it only for a client
+ * that has proved its identity in another way. */
+bool passwords_has_hash(const struct passwords *passwords, struct bytes name);
+
 /* Return true if `password` may be valid although passwords_match() rejects it, because the file
  * has hashes. The result does not depend on the name, so it does not reveal which names exist. */
 bool passwords_may_verify(const struct passwords *passwords, struct bytes password);
@@ -64,8 +68,9 @@ void password_attempt_free(struct password_attempt *attempt); /* Accepts NULL. *
 /* Compute the hashes. Slow by design, so call it in a worker thread. */
 void password_attempt_verify(struct password_attempt *attempt);
 
-/* Return the user name, which the attempt owns. */
+/* Return the user name or the password, which the attempt owns. */
 struct bytes password_attempt_name(const struct password_attempt *attempt);
+struct bytes password_attempt_password(const struct password_attempt *attempt);
 
 /* Return true if both attempts have the same name, password and hashes. May run concurrently with
  * password_attempt_verify(). */

@@ -137,6 +137,19 @@ void acquire_stop_all(struct gateway *gw)
     }
 }
 
+void acquire_reauthorize_all(struct gateway *gw)
+{
+    struct acquire *a;
+    TAILQ_FOREACH(a, &gw->acquires, link) {
+        for (unsigned i = 0; i < a->n_paths && a->request != NULL && a->wait_end_ns != 0; i++) {
+            if (auth_recheck(a->request, buf_bytes(&a->paths[i])))
+                continue;
+            (void)detach_request(a);
+            abandon(a);
+        }
+    }
+}
+
 /* ---- Undoing grants ---------------------------------------------------------------------- */
 
 static void on_undone(void *arg, const struct client_result *r)

@@ -113,6 +113,11 @@ void acquire_respond_code(struct http_request *request,
                           struct bytes lock_id,
                           bool names_lock);
 
+/* After the cluster's users have changed, reject the waiting requests that have lost their login or
+ * one of their paths, and cancel their commands. */
+void acquire_reauthorize_all(struct gateway *gw);
+void acquire_any_reauthorize_all(struct gateway *gw);
+
 /* At shutdown, respond with 503 to all requests that wait for a lock, and cancel their commands. */
 void acquire_stop_all(struct gateway *gw);
 void acquire_any_stop_all(struct gateway *gw);

@@ -33,6 +33,7 @@
 #include "tools/gateway/api/lock_query.h"
 #include "tools/gateway/api/request_body.h"
 #include "tools/gateway/codec/json_write.h"
+#include "tools/gateway/http/auth.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -173,6 +174,20 @@ void acquire_any_stop_all(struct gateway *gw)
                         "the wait was cancelled because the gateway is shutting down: retry on "
                         "another gateway");
         abandon(a);
+    }
+}
+
+void acquire_any_reauthorize_all(struct gateway *gw)
+{
+    struct acquire_any *a, *next;
+    TAILQ_FOREACH_SAFE(a, &gw->any_acquires, link, next) {
+        for (unsigned i = 0; i < a->n && a->request != NULL && a->wait_end_ns != 0; i++) {
+            if (auth_recheck(a->request, buf_bytes(&a->candidates[i].path)))
+                continue;
+            (void)detach_request(a);
+            abandon(a); /* May free `a`. */
+            break;
+        }
     }
 }
 

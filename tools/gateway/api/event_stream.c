@@ -62,7 +62,7 @@ struct stream {
     struct held_back {
         uint64_t index;
         struct buf text;
-    } *held_back; /* Events to send once the query for the lock's state completes. */
+    } * held_back; /* Events to send once the query for the lock's state completes. */
     size_t n_held_back, n_held_back_alloc;
 };
 TAILQ_HEAD(stream_list, stream);
@@ -763,6 +763,11 @@ void handle_events(struct http_request *request)
     struct streams *ss = request->gw->streams;
     bool is_all = request->lock_id.size == 0;
     struct buf prefix = BUF_INIT;
+    if (ss->gw->draining) {
+        problem_respond(request, &PROBLEM_STOPPING,
+                        "the gateway is shutting down: retry on another gateway");
+        return;
+    }
     if (is_all ? !parse_prefix(request, &prefix)
                : !auth_require(request, POLICY_READ, buf_bytes(&request->lock_id)))
         return;

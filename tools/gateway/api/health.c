@@ -37,7 +37,13 @@ static const struct problem *unready(const struct gateway *gw, const char **ret_
     if (!authenticator_is_ready(gw->guard))
         return &PROBLEM_NO_KEYS;
     *ret_detail = "the gateway cannot reach a quorum of the nodes";
-    return client_session_live(gw->client) ? NULL : &PROBLEM_NO_MAJORITY;
+    if (!client_session_live(gw->client))
+        return &PROBLEM_NO_MAJORITY;
+    *ret_detail = "the gateway has no local logins, and has not read the cluster's users; if this "
+                  "persists, see its log";
+    bool has_logins =
+        gw->options->no_auth || gw->users.copy != NULL || authenticator_has_local_logins(gw->guard);
+    return has_logins ? NULL : &PROBLEM_NO_USERS;
 }
 
 /* Return a warning about the HTTPS certificate, or NULL.  Its expiry does not affect readiness,

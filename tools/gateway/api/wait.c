@@ -15,6 +15,7 @@
 #include "tools/gateway/api/handlers.h"
 #include "tools/gateway/codec/json_write.h"
 #include "tools/gateway/codec/owner_id.h"
+#include "tools/gateway/http/auth.h"
 #include "tools/gateway/http/upkeep.h"
 
 #include <errno.h>
@@ -31,6 +32,7 @@ struct wait_poll {
     struct buf wait_id;
     uint64_t wait_ms, cursor;
     uint64_t session_id; /* Of the wait lease; 0 if it does not exist. */
+    uint64_t paths_hash; /* Of the caller's paths when the poll arrived. */
     bool is_sent;        /* The command has no result yet. */
     bool may_wait;
 };
@@ -66,11 +68,18 @@ void wait_respond_invalid(struct http_request *request)
                     "has this ticket");
 }
 
-/* The generation is a string because a session id is not exact as a JavaScript number. */
-static void add_generation(struct buf *o, uint64_t session_id)
+static uint64_t paths_hash(const struct http_request *request)
+{
+    return authenticator_paths_hash(request->gw->guard, request->caller);
+}
+
+/* The generation is a string because a session id is not exact as a JavaScript number.  It also
+ * changes with a cluster user's paths, so that the client repeats its acquires, and gets 403 for a
+ * lock that it may no longer wait for. */
+static void add_generation(struct buf *o, const struct http_request *request, uint64_t session_id)
 {
     char text[24];
-    (void)snprintf(text, sizeof text, "%" PRIu64, session_id);
+    (void)snprintf(text, sizeof text, "%" PRIu64, session_id ^ paths_hash(request));
     json_add_text(o, "generation", text);
 }
 
@@ -79,7 +88,7 @@ void wait_respond_queued(struct http_request *request, uint64_t session_id)
     struct buf o = json_begin();
     json_add_bool(&o, "lock_acquired", false);
     json_add_bool(&o, "queued", true);
-    add_generation(&o, session_id);
+    add_generation(&o, request, session_id);
     request_respond_json(request, 409, &o);
 }
 
@@ -104,7 +113,7 @@ static void respond(struct wait_poll *p, const uint64_t *tickets, size_t n_ticke
     struct buf o = json_begin();
     if (p->session_id != 0) {
         upkeep_succeeded(p->request, buf_bytes(&p->wait_id), bytes_str(""), p->cursor);
-        add_generation(&o, p->session_id);
+        add_generation(&o, p->request, p->session_id);
     } else {
         json_add_null(&o, "generation");
     }
@@ -130,14 +139,18 @@ static void on_timeout(struct boot_timer *t)
     end_poll(t->arg);
 }
 
-static void on_gone(struct http_request *request)
+static void detach_request(struct wait_poll *p)
 {
-    struct wait_poll *p = request->op;
     p->request = NULL;
     if (p->is_sent)
         p->gw->n_commands++;
     else
         poll_free(p);
+}
+
+static void on_gone(struct http_request *request)
+{
+    detach_request(request->op);
 }
 
 static void fail(struct wait_poll *p, int status)
@@ -204,6 +217,20 @@ void wait_stop_all(struct gateway *gw)
     }
 }
 
+void wait_reauthorize_all(struct gateway *gw)
+{
+    struct wait_poll *p, *next;
+    HASH_ITER(hh, gw->polls, p, next)
+    {
+        if (p->request == NULL)
+            continue;
+        if (!auth_recheck(p->request, bytes_of(NULL, 0)))
+            detach_request(p);
+        else if (paths_hash(p->request) != p->paths_hash)
+            end_poll(p);
+    }
+}
+
 void handle_wait(struct http_request *request)
 {
     struct gateway *gw = request->gw;
@@ -220,6 +247,7 @@ void handle_wait(struct http_request *request)
         .timeout = {.cb = on_timeout, .arg = p},
         .wait_ms = may_park ? MIN(f.wait_ms, gw->options->wait_max_ms) : 0,
         .cursor = f.cursor,
+        .paths_hash = paths_hash(request),
         .is_sent = true,
         .may_wait = true,
     };

@@ -26,4 +26,7 @@ void wait_on_event(void *arg, const Hf__Event *e);
 /* At shutdown, end all long polls.  Their clients continue at another gateway. */
 void wait_stop_all(struct gateway *gw);
 
+/* After the cluster's users have changed, end the polls whose login has ended or has other paths. */
+void wait_reauthorize_all(struct gateway *gw);
+
 #endif

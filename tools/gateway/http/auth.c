@@ -12,9 +12,9 @@
 #include <stdlib.h>
 #include <strings.h>
 
-/* State of a request that waits for the access token keys (JWKS) to be refreshed.  It outlives the
- * request if the client disconnects. */
-struct keys_wait {
+/* State of a request whose authentication waits.  It outlives the request if the client
+ * disconnects. */
+struct auth_wait {
     struct auth_waiter waiter;
     struct http_request *request; /* NULL after the client disconnects. */
     void (*next)(struct http_request *request);
@@ -90,17 +90,28 @@ void auth_audit_break(const struct http_request *request,
     audit_end(audit);
 }
 
-/* Send the error response for an authentication, authorization or rate limit failure.  `what` (the
- * policy verb or request kind) and `lock_id` are for the audit log. */
-static void refuse(struct http_request *request,
-                   const struct authenticator_refusal *r,
-                   const char *what,
-                   struct bytes lock_id)
+static const struct problem *problem_of(const struct authenticator_refusal *r)
 {
-    const struct problem *p = r->status == 401   ? &PROBLEM_UNAUTHORIZED
-                              : r->status == 403 ? &PROBLEM_FORBIDDEN
-                              : r->status == 429 ? &PROBLEM_RATE
-                                                 : &PROBLEM_NO_KEYS;
+    switch (r->status) {
+    case 401:
+        return &PROBLEM_UNAUTHORIZED;
+    case 403:
+        return &PROBLEM_FORBIDDEN;
+    case 429:
+        return &PROBLEM_RATE;
+    default:
+        return r->lacks_users ? &PROBLEM_NO_USERS : &PROBLEM_NO_KEYS;
+    }
+}
+
+/* Send the error response for an authentication, authorization or rate limit failure.  `what` (the
+ * policy verb or request kind) and `lock_id` are for the audit log.  `more` follows the detail. */
+static void refuse_with(struct http_request *request,
+                        const struct authenticator_refusal *r,
+                        const char *what,
+                        struct bytes lock_id,
+                        struct bytes more)
+{
     request->rates[REQUEST_RATE_ADDRESS] = r->failed;
     if (r->challenge[0] != '\0')
         request_header(request, "WWW-Authenticate", "%s", r->challenge);
@@ -109,12 +120,16 @@ static void refuse(struct http_request *request,
     /* The client gets 429 for a hidden login, and the audit log records no 429. */
     if ((r->status == 401 && !upkeep_hides_login(request)) || r->status == 403)
         auth_audit_denial(request, what, lock_id, r->reason[0] != '\0' ? r->reason : r->detail);
-    bool has_list = request->kind == ENDPOINT_ACQUIRE_ANY || request->kind == ENDPOINT_ACQUIRE_ALL;
-    if (r->status == 403 && has_list && lock_id.size > 0)
-        problem_respond(request, p, "%s: %.*s", r->detail, (int)lock_id.size,
-                        (const char *)lock_id.data);
-    else
-        problem_respond(request, p, "%s", r->detail);
+    problem_respond(request, problem_of(r), "%s%.*s", r->detail, (int)more.size,
+                    more.size > 0 ? (const char *)more.data : "");
+}
+
+static void refuse(struct http_request *request,
+                   const struct authenticator_refusal *r,
+                   const char *what,
+                   struct bytes lock_id)
+{
+    refuse_with(request, r, what, lock_id, bytes_of(NULL, 0));
 }
 
 /* ---- Cross-site request protection for --no-auth ----------------------------------------- */
@@ -184,11 +199,9 @@ bool auth_require_ui(struct http_request *request)
 
 /* ---- Authentication ---------------------------------------------------------------------- */
 
-static void on_keys(struct auth_waiter *waiter);
-
 static void on_gone(struct http_request *request)
 {
-    struct keys_wait *e = request->op;
+    struct auth_wait *e = request->op;
     e->request = NULL;
 }
 
@@ -221,54 +234,52 @@ static bool excuse_login(struct http_request *request, const struct authenticato
     return refusal->failed.limit != 0 && upkeep_excuse(request, refusal);
 }
 
+/* @is_resumed: the waiter has been woken. */
 static int check_credentials(struct http_request *request,
                              struct auth_waiter *waiter,
+                             bool is_resumed,
                              struct authenticator_refusal *ret_refusal)
 {
     /* The authenticator does not limit the failed logins of an unknown address. */
     struct bytes peer = upkeep_hides_login(request) ? bytes_str("") : conn_peer(request->conn);
-    return authenticator_authenticate(request->gw->guard,
-                                      header(request, MHD_HTTP_HEADER_AUTHORIZATION), peer, waiter,
-                                      &request->caller, ret_refusal);
+    return (is_resumed ? authenticator_resume : authenticator_authenticate)(
+        request->gw->guard, header(request, MHD_HTTP_HEADER_AUTHORIZATION), peer, waiter,
+        &request->caller, ret_refusal);
 }
 
-static void authenticate(struct http_request *request,
-                         struct keys_wait *again,
-                         void (*next)(struct http_request *request))
+/* Authenticate and admit a request, or let it wait.  Takes ownership of `e`. */
+static void authenticate(struct auth_wait *e, bool is_resumed)
 {
+    struct http_request *request = e->request;
     struct authenticator_refusal refusal;
-    int rv = 0;
-    if (request->caller == NULL) {
-        struct keys_wait *e = again == NULL ? xcalloc(1, sizeof *e) : NULL;
-        struct auth_waiter *waiter = e != NULL ? &e->waiter : NULL;
-        if (e != NULL)
-            *e = (struct keys_wait){.waiter = {.fn = on_keys}, .request = request, .next = next};
-        rv = check_credentials(request, waiter, &refusal);
-        if (rv > 0 && excuse_login(request, &refusal))
-            rv = check_credentials(request, waiter, &refusal);
-        if (rv == -EAGAIN) {
-            request->op = e;
-            request->on_gone = on_gone;
-            return;
-        }
-        free(e);
+    int rv = check_credentials(request, &e->waiter, is_resumed, &refusal);
+    if (rv > 0 && excuse_login(request, &refusal))
+        rv = check_credentials(request, &e->waiter, is_resumed, &refusal);
+    if (rv == -EAGAIN) {
+        request->op = e;
+        request->on_gone = on_gone;
+        return;
     }
     if (rv != 0)
         refuse(request, &refusal, endpoint_name(request->kind), buf_bytes(&request->lock_id));
     else if (admit_subject(request))
-        next(request);
+        e->next(request);
+    free(e);
 }
 
-static void on_keys(struct auth_waiter *waiter)
+static void on_woken(struct auth_waiter *waiter)
 {
-    struct keys_wait *e = (struct keys_wait *)(void *)waiter; /* `waiter` is the first member. */
+    struct auth_wait *e = (struct auth_wait *)(void *)waiter; /* `waiter` is the first member. */
     struct http_request *request = e->request;
-    if (request != NULL) {
-        request->op = NULL;
-        request->on_gone = NULL;
-        authenticate(request, e, e->next);
+    if (request == NULL) {
+        free(e);
+        return;
     }
-    free(e);
+    request->op = NULL;
+    request->on_gone = NULL;
+    authenticate(e, true);
+    /* A request that arrives later must not share a query that the handler has sent (api/show.c). */
+    request->gw->n_runs++;
 }
 
 void auth_precheck(struct http_request *request)
@@ -292,11 +303,26 @@ void auth_admit(struct http_request *request, void (*next)(struct http_request *
                         "http://localhost:PORT, or enable authentication");
         return;
     }
-    authenticate(request, NULL, next);
+    /* The login may have ended while the body arrived. */
+    if (request->caller != NULL &&
+        authenticator_login_ended(request->gw->guard, request->caller, NULL)) {
+        authenticator_caller_unref(request->caller);
+        request->caller = NULL;
+    }
+    if (request->caller == NULL) {
+        struct auth_wait *e = xmalloc(sizeof *e);
+        *e = (struct auth_wait){.waiter = {.fn = on_woken}, .request = request, .next = next};
+        authenticate(e, false);
+    } else if (admit_subject(request)) {
+        next(request);
+    }
 }
 
 bool auth_is_still_valid(const struct http_request *request)
 {
+    /* Rights follow the source of a login, so the same password in the other source does not count. */
+    if (authenticator_caller_is_cluster_user(request->caller))
+        return !authenticator_login_ended(request->gw->guard, request->caller, NULL);
     return authenticator_still_accepts(request->gw->guard,
                                        header(request, MHD_HTTP_HEADER_AUTHORIZATION));
 }
@@ -308,7 +334,24 @@ bool auth_require(struct http_request *request, enum policy_verb verb, struct by
     struct authenticator_refusal refusal;
     if (authenticator_allows(request->gw->guard, request->caller, verb, lock_id, &refusal))
         return true;
-    refuse(request, &refusal, policy_verb_name(verb), lock_id);
+    struct buf more = BUF_INIT;
+    bool has_list = request->kind == ENDPOINT_ACQUIRE_ANY || request->kind == ENDPOINT_ACQUIRE_ALL;
+    if (has_list && lock_id.size > 0)
+        buf_printf(&more, ": %.*s", (int)lock_id.size, (const char *)lock_id.data);
+    authenticator_explain_denial(request->gw->guard, request->caller, verb, lock_id, &more);
+    refuse_with(request, &refusal, policy_verb_name(verb), lock_id, buf_bytes(&more));
+    buf_deinit(&more);
+    return false;
+}
+
+bool auth_recheck(struct http_request *request, struct bytes lock_id)
+{
+    struct authenticator_refusal refusal;
+    if (!authenticator_caller_is_cluster_user(request->caller))
+        return true;
+    if (!authenticator_login_ended(request->gw->guard, request->caller, &refusal))
+        return lock_id.size == 0 || auth_require(request, POLICY_ACQUIRE, lock_id);
+    refuse(request, &refusal, endpoint_name(request->kind), lock_id);
     return false;
 }
 

@@ -28,12 +28,17 @@ void auth_audit_break(const struct http_request *request,
 void auth_precheck(struct http_request *request);
 
 /* Authenticate the request if necessary, charge the subject's rate limit, and call `next` once,
- * either immediately or after a JWKS refresh.  If the request is rejected, send the error response
- * instead.  Renewals, releases and polls are served beyond the limits (http/upkeep.h). */
+ * either immediately or after a wait (token/auth_waiter.h).  If the request is rejected, send the
+ * error response instead.  Renewals, releases and polls are served beyond the limits
+ * (http/upkeep.h). */
 void auth_admit(struct http_request *request, void (*next)(struct http_request *request));
 
 /* Return true if the credentials of an admitted request are still valid.  Sends no response. */
 bool auth_is_still_valid(const struct http_request *request);
+
+/* After the cluster's users have changed, check that a waiting request's login is still valid and,
+ * unless `lock_id` is empty, may still acquire it.  Returns false after sending an error response. */
+bool auth_recheck(struct http_request *request, struct bytes lock_id);
 
 /* Check access to the web UI.  No token is required, but with --no-auth the Host header must name
  * loopback, as for the API.  Returns false after sending an error response. */

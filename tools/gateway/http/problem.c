@@ -26,6 +26,7 @@ const struct problem PROBLEM_NO_MAJORITY = {503, "no-majority",
                                             "The cluster did not respond in time"};
 const struct problem PROBLEM_NO_KEYS = {503, "no-keys",
                                         "The authorization server's keys are unavailable"};
+const struct problem PROBLEM_NO_USERS = {503, "no-users", "The cluster's users are unavailable"};
 const struct problem PROBLEM_BUSY = {503, "busy", "The cluster is too busy"};
 const struct problem PROBLEM_LIMIT = {503, "limit", "A cluster limit has been reached"};
 const struct problem PROBLEM_STOPPING = {503, "stopping", "The gateway is shutting down"};

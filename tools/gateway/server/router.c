@@ -232,9 +232,6 @@ void router_run(struct http_request *request)
                         REQUEST_BODY_BYTES_MAX);
     else if (kinds[request->kind].open)
         handle(request);
-    else if (request->gw->draining && request->kind == ENDPOINT_EVENTS)
-        problem_respond(request, &PROBLEM_STOPPING,
-                        "the gateway is shutting down: retry on another gateway");
     else
         auth_admit(request, handle);
 }

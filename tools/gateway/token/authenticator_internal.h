@@ -10,7 +10,7 @@
 #include "tools/gateway/token/token_cache.h"
 
 /* An authenticated HTTP client. Its subject (the name that the policy matches) comes from the token
- * or the password file, and is empty if authentication is disabled. */
+ * or the login, and is empty if authentication is disabled. */
 struct authenticator_caller {
     unsigned n_refs;
     struct token *token; /* The verified access token, referenced; NULL = no token. */
@@ -23,15 +23,15 @@ struct authenticator_caller {
 struct authenticator {
     uv_loop_t *loop;
     struct authenticator_config config;
-    bool enabled;             /* Tokens or passwords are configured. */
+    bool enabled;             /* Tokens, passwords or the cluster's users are accepted. */
     struct jwks_source *keys; /* Keys that verify tokens; NULL if tokens are not configured. */
     struct token_cache *tokens;
     struct passwords *passwords; /* The loaded password file; NULL if none is configured. */
     /* Verifies passwords against hashes; NULL without a password file, and once it is closed. */
     struct password_queue *verifications;
     struct policy *policy;
-    json_t *users;               /* The cluster's users; NULL before the first read. */
-    bool users_are_current;      /* The last read of them succeeded. */
+    /* Set of the digests of cluster logins that the current local hashes have rejected. */
+    json_t *not_local;
     struct rate_table *subjects; /* Rate limit buckets per subject; NULL = no limit. */
     struct rate_table *owners;   /* Rate limit buckets per subject and owner_id; NULL = no limit. */
     /* Rate limit buckets for failed logins per client address, and per address and user name;
@@ -63,8 +63,9 @@ int authenticator_challenge(struct authenticator_refusal *r,
                             const char *error,
                             const char *detail);
 
-/* Return the cluster's user with this name and password, or NULL. */
-const json_t *find_user(const struct authenticator *a, struct bytes name, const char *digest);
+/* Return the current paths of a cluster user; NULL for another caller, or if the login has ended. */
+const json_t *authenticator_caller_paths(const struct authenticator *a,
+                                         const struct authenticator_caller *caller);
 
 /* Callback of the password queue; `arg` is the authenticator. */
 password_queue_fn authenticator_on_verified;

@@ -10,6 +10,14 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#define NOT_LOCAL_MAX 4096 /* Well above the number of passwords that a cluster can have. */
+
+/* A name and a password that may be a cluster user's. */
+struct login {
+    struct bytes name, password;
+    char digest[LOGIN_DIGEST_BYTES + 1];
+};
+
 /* Build the key "peer NUL name" in the scratch buffer. Valid until the buffer's next use. */
 static struct bytes login_key(struct authenticator *a, struct bytes name, struct bytes peer)
 {
@@ -34,13 +42,31 @@ static void count_wrong_password(struct authenticator *a, struct bytes name, str
         (void)rate_take(a->failed, peer, now_ns, NULL);
 }
 
-/* Cache a verified password, or count the failure. Failures are counted here because the client may
- * disconnect before it gets a response. */
+/* Return true if `password` has the form of a cluster user's, and compute its digest. */
+static bool is_cluster_password(const struct authenticator *a,
+                                struct bytes password,
+                                char ret_digest[LOGIN_DIGEST_BYTES + 1])
+{
+    return a->config.users != NULL && login_digest(password, ret_digest);
+}
+
+/* Cache the result of a verification, or count the failure. Failures are counted here because the
+ * client may disconnect before it gets a response. */
 void authenticator_on_verified(void *arg, const struct password_attempt *attempt, struct bytes peer)
 {
     struct authenticator *a = arg;
-    if (!passwords_remember(a->passwords, attempt))
-        count_wrong_password(a, password_attempt_name(attempt), peer);
+    struct bytes name = password_attempt_name(attempt);
+    char digest[LOGIN_DIGEST_BYTES + 1];
+    if (passwords_remember(a->passwords, attempt))
+        return;
+    if (!is_cluster_password(a, password_attempt_password(attempt), digest) ||
+        cluster_users_paths(a->config.users, name, digest) == NULL) {
+        count_wrong_password(a, name, peer);
+        return;
+    }
+    if (json_object_size(a->not_local) >= NOT_LOCAL_MAX)
+        (void)json_object_clear(a->not_local);
+    (void)json_object_set_new(a->not_local, digest, json_true());
 }
 
 /* ---- Callers --------------------------------------------------------------------------- */
@@ -80,6 +106,19 @@ const char *authenticator_caller_subject(const struct authenticator_caller *call
     return caller->token != NULL  ? caller->token->claims.subject
            : caller->name != NULL ? caller->name
                                   : "";
+}
+
+bool authenticator_caller_is_cluster_user(const struct authenticator_caller *caller)
+{
+    return caller->digest[0] != '\0';
+}
+
+const json_t *authenticator_caller_paths(const struct authenticator *a,
+                                         const struct authenticator_caller *caller)
+{
+    if (!authenticator_caller_is_cluster_user(caller))
+        return NULL;
+    return cluster_users_paths(a->config.users, bytes_str(caller->name), caller->digest);
 }
 
 int64_t authenticator_caller_end_s(const struct authenticator_caller *caller)
@@ -289,38 +328,6 @@ static int accept_password(struct authenticator *a,
     return 0;
 }
 
-const json_t *find_user(const struct authenticator *a, struct bytes name, const char *digest)
-{
-    const json_t *user = name.size > 0 ? json_object_getn(a->users, name.data, name.size) : NULL;
-    return json_object_get(json_object_get(user, "digests"), digest) != NULL ? user : NULL;
-}
-
-/* Authenticate one of the cluster's users.  A known login never waits for the cluster.
- * Return: as authenticate(). */
-static int check_user(struct authenticator *a,
-                      struct bytes name,
-                      const char *digest,
-                      struct bytes peer,
-                      bool final,
-                      struct authenticator_caller **ret_caller,
-                      struct authenticator_refusal *r)
-{
-    if (find_user(a, name, digest) != NULL) {
-        int rv = accept_password(a, name, peer, ret_caller, r);
-        if (rv == 0)
-            strcpy((*ret_caller)->digest, digest);
-        return rv;
-    }
-    if (!final)
-        return is_login_throttled(a, name, peer, r) ? 1 : -EAGAIN;
-    if (a->users_are_current)
-        return refuse_password(a, name, peer, false, r);
-    int rv =
-        refuse_without_keys(a, "the cluster is unavailable, so the login cannot be checked", r);
-    r->retry_after_s = 1;
-    return rv;
-}
-
 /* Return true if an HTTP Basic password may be an access token: a JWT always contains dots. */
 static bool may_be_token(const struct authenticator *a, struct bytes password)
 {
@@ -362,8 +369,60 @@ static int verify_password(struct authenticator *a,
     return 1;
 }
 
+static int refuse_without_users(struct authenticator_refusal *r)
+{
+    *r = (struct authenticator_refusal){
+        .status = 503,
+        .detail = "cannot check the login, because the gateway cannot read the cluster's users "
+                  "now: retry, on another gateway if possible",
+        .lacks_users = true,
+    };
+    return 1;
+}
+
+/* Authenticate a password that has the form of a cluster user's, and that is not a cached or
+ * plaintext local password.  The local hashes come first, because a local password can have this
+ * form too, and then grants the local rights.
+ *
+ * The limit on failed logins never rejects a cluster user, whose 128 random bits cannot be guessed.
+ * Return: as authenticate(). */
+static int check_cluster_login(struct authenticator *a,
+                               const struct login *login,
+                               struct bytes peer,
+                               bool final,
+                               struct auth_waiter *waiter,
+                               struct authenticator_caller **ret_caller,
+                               struct authenticator_refusal *r)
+{
+    bool is_known = cluster_users_paths(a->config.users, login->name, login->digest) != NULL;
+    bool may_be_local = needs_hash(a, login->password) &&
+                        (!is_known || (json_object_get(a->not_local, login->digest) == NULL &&
+                                       passwords_has_hash(a->passwords, login->name)));
+    bool is_hash_refused = false;
+    if (waiter == NULL && !final && (may_be_local || !is_known))
+        return -EAGAIN;
+    if (waiter != NULL && may_be_local && !waiter->is_hashed) {
+        waiter->is_hashed =
+            verify_password(a, login->name, login->password, peer, waiter, r) == -EAGAIN;
+        if (waiter->is_hashed)
+            return -EAGAIN;
+        is_hash_refused = true;
+    }
+    if (is_known) {
+        *ret_caller = caller_with_password(login->name);
+        memcpy((*ret_caller)->digest, login->digest, sizeof login->digest);
+        return 0;
+    }
+    if (waiter != NULL && waiter->read == AUTH_READ_NONE &&
+        cluster_users_await(a->config.users, waiter))
+        return -EAGAIN;
+    if (waiter == NULL || waiter->read != AUTH_READ_SUCCEEDED)
+        return refuse_without_users(r);
+    return is_hash_refused ? 1 : refuse_password(a, login->name, peer, may_be_local, r);
+}
+
 /* Authenticate a request.
- * @final: the request has already waited, or cannot wait, so the result is never -EAGAIN.
+ * @final: the request has already waited, or cannot wait.  Only a cluster login waits again.
  * @waiter: woken after -EAGAIN; NULL = start no work. */
 static int authenticate(struct authenticator *a,
                         const char *authorization,
@@ -376,7 +435,7 @@ static int authenticate(struct authenticator *a,
     struct bytes name, text;
     struct buf sent = BUF_INIT;
     struct token *token = NULL;
-    char digest[LOGIN_DIGEST_BYTES + 1];
+    struct login login;
     int rv;
     if (!a->enabled) {
         *ret_caller = caller_new();
@@ -385,10 +444,10 @@ static int authenticate(struct authenticator *a,
     bool has_password = passwords_parse_basic(authorization, &sent, &name, &text);
     if (has_password && a->passwords != NULL && passwords_match(a->passwords, name, text)) {
         rv = accept_password(a, name, peer, ret_caller, r);
-    } else if (has_password && a->config.await_users != NULL && login_digest(text, digest)) {
-        rv = check_user(a, name, digest, peer, final, ret_caller, r);
-        if (rv == -EAGAIN && waiter != NULL)
-            a->config.await_users(a->config.arg, waiter);
+    } else if (has_password && is_cluster_password(a, text, login.digest)) {
+        login.name = name;
+        login.password = text;
+        rv = check_cluster_login(a, &login, peer, final, waiter, ret_caller, r);
     } else if (has_password && needs_hash(a, text) && (!final || a->closing)) {
         rv = verify_password(a, name, text, peer, waiter, r);
     } else if (has_password ? may_be_token(a, text)
@@ -429,15 +488,32 @@ int authenticator_authenticate(struct authenticator *auth,
                                struct authenticator_caller **ret_caller,
                                struct authenticator_refusal *ret_refusal)
 {
+    if (waiter != NULL) {
+        waiter->is_hashed = false;
+        waiter->read = AUTH_READ_NONE;
+    }
     return authenticate(auth, authorization, peer, waiter == NULL, waiter, ret_caller, ret_refusal);
+}
+
+int authenticator_resume(struct authenticator *auth,
+                         const char *authorization,
+                         struct bytes peer,
+                         struct auth_waiter *waiter,
+                         struct authenticator_caller **ret_caller,
+                         struct authenticator_refusal *ret_refusal)
+{
+    return authenticate(auth, authorization, peer, true, waiter, ret_caller, ret_refusal);
 }
 
 struct bytes authenticator_claimed_user(const struct authenticator *auth, const char *authorization)
 {
     struct bytes name, password, found = bytes_of(NULL, 0);
     struct buf sent = BUF_INIT;
-    if (auth->passwords != NULL && passwords_parse_basic(authorization, &sent, &name, &password))
+    bool has_name = passwords_parse_basic(authorization, &sent, &name, &password);
+    if (has_name && auth->passwords != NULL)
         found = passwords_find_name(auth->passwords, name);
+    if (has_name && found.size == 0 && auth->config.users != NULL)
+        found = cluster_users_find_name(auth->config.users, name);
     passwords_forget(&sent);
     return found;
 }
@@ -459,16 +535,29 @@ bool authenticator_still_accepts(struct authenticator *auth, const char *authori
 {
     struct bytes name, text;
     struct buf sent = BUF_INIT;
-    char digest[LOGIN_DIGEST_BYTES + 1];
     bool is_valid;
     if (!auth->enabled)
         return true;
     if (passwords_parse_basic(authorization, &sent, &name, &text))
         is_valid = (auth->passwords != NULL && passwords_match(auth->passwords, name, text)) ||
-                   (login_digest(text, digest) && find_user(auth, name, digest) != NULL) ||
                    is_valid_token(auth, text);
     else
         is_valid = find_token(authorization, &text) && is_valid_token(auth, text);
     passwords_forget(&sent);
     return is_valid;
+}
+
+bool authenticator_login_ended(const struct authenticator *auth,
+                               const struct authenticator_caller *caller,
+                               struct authenticator_refusal *ret_refusal)
+{
+    if (!authenticator_caller_is_cluster_user(caller) ||
+        authenticator_caller_paths(auth, caller) != NULL)
+        return false;
+    if (ret_refusal != NULL && auth->config.users->copy == NULL)
+        (void)refuse_without_users(ret_refusal);
+    else if (ret_refusal != NULL)
+        (void)authenticator_challenge(ret_refusal, 401, "invalid_token",
+                                      "the user was removed, or its password was replaced");
+    return true;
 }

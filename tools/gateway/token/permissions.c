@@ -1,9 +1,59 @@
 /* Decides what an authenticated caller may do. */
 #include "tools/gateway/token/authenticator_internal.h"
 
+#include "raftstore/auth/siphash.h"
 #include "raftstore/base/log.h"
 
 #include <stdio.h>
+
+/* Return `room`, filled with a cluster user's paths and a final NULL.  The paths are looked up for
+ * each decision, so that a change also applies to requests in flight. */
+static const char *const *list_paths(const struct authenticator *a,
+                                     const struct authenticator_caller *caller,
+                                     const char *room[LOGIN_PATHS_MAX + 1])
+{
+    const json_t *paths = authenticator_caller_paths(a, caller);
+    size_t n = 0;
+    while (n < LOGIN_PATHS_MAX && (room[n] = json_string_value(json_array_get(paths, n))) != NULL)
+        n++;
+    room[n] = NULL;
+    return room;
+}
+
+uint64_t authenticator_paths_hash(const struct authenticator *auth,
+                                  const struct authenticator_caller *caller)
+{
+    const char *room[LOGIN_PATHS_MAX + 1];
+    uint64_t hash = 0;
+    for (const char *const *path = list_paths(auth, caller, room); *path != NULL; path++)
+        hash = siphash((const uint64_t[2]){hash, 0}, bytes_str(*path));
+    return hash;
+}
+
+void authenticator_explain_denial(const struct authenticator *auth,
+                                  const struct authenticator_caller *caller,
+                                  enum policy_verb verb,
+                                  struct bytes path,
+                                  struct buf *out)
+{
+    const char *room[LOGIN_PATHS_MAX + 1];
+    if (!authenticator_caller_is_cluster_user(caller))
+        return;
+    const struct policy_subject subject = {.name = caller->name,
+                                           .paths = list_paths(auth, caller, room)};
+    buf_printf(out, ": the cluster user '%s' ", caller->name);
+    if (verb == POLICY_BREAK) {
+        buf_printf(out, "may not break locks; an administrator can run 'holdfast break'");
+    } else if (policy_allows(NULL, &subject, verb, path, NULL)) {
+        buf_printf(out,
+                   "is subject to a deny rule in this gateway's policy; its log names the rule");
+    } else {
+        buf_printf(out, "may use only");
+        for (size_t i = 0; room[i] != NULL; i++)
+            buf_printf(out, "%s '/%s'", i > 0 ? "," : "", room[i]);
+        buf_printf(out, "; an administrator can change that with 'holdfast user set'");
+    }
+}
 
 static bool decide(const struct authenticator *a,
                    const struct authenticator_caller *caller,
@@ -21,13 +71,9 @@ static bool decide(const struct authenticator *a,
         subject.roles = (const char *const *)caller->token->claims.roles.names;
         subject.n_roles = caller->token->claims.roles.n;
     }
-    const char *paths[LOGIN_PATHS_MAX + 1] = {NULL};
-    if (caller->digest[0] != '\0') {
-        const json_t *user = find_user(a, bytes_str(caller->name), caller->digest);
-        for (size_t i = 0; i < LOGIN_PATHS_MAX; i++)
-            paths[i] = json_string_value(json_array_get(json_object_get(user, "paths"), i));
-        subject.paths = paths;
-    }
+    const char *paths[LOGIN_PATHS_MAX + 1];
+    if (authenticator_caller_is_cluster_user(caller))
+        subject.paths = list_paths(a, caller, paths);
     return policy_allows(a->policy, &subject, verb, path, explanation);
 }
 
