@@ -441,6 +441,7 @@ auth_test_support = static_library(
 )
 foreach name : [
   'authenticator',
+  'cluster_logins',
   'jwks',
   'jwks_source',
   'jwt',

@@ -1,0 +1,120 @@
+"""One login works at every gateway, and a gateway that cannot check it answers 503, never 401."""
+# seconds: 15
+import concurrent.futures
+import contextlib
+import subprocess
+
+from cluster import check, equal, run_case, wait_for
+from cluster_logins import (ROUTES, ROUTES_WITHOUT_PATH, UNKNOWN, add_user, call, start_gateway, wait_rejected,
+                            write_private)
+from gateway import problem, read_answer
+from gateway_logins import PASSWORD, basic
+from released import wait_newest_level
+
+POLICY = {"version": 1, "bindings": [{"subject": "*", "roles": ["all"]}],
+          "roles": {"all": {"allow": [{"verbs": ["read", "acquire"], "paths": ["local"]}]}}}
+SHORT_TIMEOUT = ("--timeout", "1s")
+
+
+def wait_listening(g):
+    def responds():
+        with contextlib.suppress(ConnectionError):
+            return g.get("/healthz").status == 200
+    wait_for(f"{g.name} to listen", 60, responds)
+    return g
+
+
+def acquire_eventually(g, name, login):
+    """Retry after 503, as the clients do."""
+    status = wait_for("a response other than 503", 60, lambda: {g.acquire(name, "me", headers=login).status} - {503})
+    equal(status, {200}, f"the acquire of {name} at {g.name}")
+
+
+def new_logins_work_immediately(c, gateways):
+    for i in range(5):
+        login = add_user(c, f"team{i}", f"team{i}")
+        for g in gateways:
+            equal(g.acquire(f"team{i}/a", "me", headers=login).status, 200, f"the first request at {g.name}")
+
+
+def lock_survives_its_gateway_and_a_rotation(c, first, second, old):
+    token = first.acquire("pay/job", "me", headers=old).json["token"]
+    first.process.kill()
+    new = basic(*c.cli("user", "rotate", "pay").stdout.strip().split(":"))
+    for g in second, wait_listening(first.start()):
+        for login in new, old:
+            equal(g.renew("pay/job", "me", token=token, headers=login).status, 200, f"a renewal at {g.name}")
+    c.cli("user", "rotate", "pay", "--finish")
+    for g in first, second:
+        wait_rejected(g, old)
+    return new
+
+
+def wrong_passwords_share_their_reads(g):
+    def n_reads():
+        return g.metric("holdfast_client_request_duration_seconds_count")
+
+    before = n_reads()
+    with contextlib.ExitStack() as stack:
+        connections = [stack.enter_context(contextlib.closing(g.connection())) for _ in range(100)]
+        g.process.freeze()
+        for connection in connections:
+            connection.request("GET", "/locks/a", headers=basic("pay", UNKNOWN))
+        g.process.cont()
+        equal({read_answer(connection.sock).status for connection in connections}, {401}, "the statuses")
+    check(0 < n_reads() - before < 50, f"100 logins caused {n_reads() - before} reads")
+
+
+def gateway_that_may_not_read_users_answers_503(c, pay):
+    g = wait_listening(start_gateway(c, "denied", identity="mount/web"))
+    problem(g.acquire("pay/a", "me", headers=pay), 503, "no-users", "a valid login")
+    wait_for("the reason in /readyz", 60, lambda: b"no-users" in g.get("/readyz").body)
+    equal(g.process.text().count("cannot read the cluster's users"), 1, "the warnings")
+    g.process.shut_down()
+
+
+def outage_gives_503_and_spares_known_logins(t, c, warm, pay):
+    hashed = subprocess.run(["openssl", "passwd", "-5", UNKNOWN], capture_output=True, text=True, check=True).stdout
+    passwords = write_private(t, "passwords", f"plain:{UNKNOWN}\nhashed:{hashed}app:{PASSWORD}\n")
+    for node in c.followers():
+        node.kill()  # The leader remains, without a quorum.
+    cold = wait_listening(start_gateway(c, "cold", "--passwords", passwords, "--policy",
+                                        write_private(t, "policy.json", POLICY), timeout=SHORT_TIMEOUT))
+    with concurrent.futures.ThreadPoolExecutor(16) as pool:
+        for response in pool.map(lambda route: call(cold, route, pay), ROUTES + ROUTES_WITHOUT_PATH):
+            problem(response, 503, "no-users", "a login during an outage")
+            check("retry-after" in response.headers, "Retry-After is missing")
+    # A denial needs no quorum, so 403 shows that the login was accepted without a read.
+    for g, login in (warm, pay), (cold, basic("plain", UNKNOWN)), (cold, basic("hashed", UNKNOWN)), (cold, basic("app")):
+        problem(g.acquire("elsewhere", "me", headers=login), 403, "forbidden", f"a known login at {g.name}")
+    problem(cold.acquire("local/a", "me", headers=basic("app", "a-wrong-password")), 401, "unauthorized", "a typo")
+
+    with contextlib.closing(cold.connection()) as connection:
+        connection.request("GET", "/events", headers=pay)
+        cold.wait_input_read()
+        cold.process.shut_down()
+        equal(read_answer(connection.sock).status, 503, "a login that waits while the gateway stops")
+    cold.start()
+    for node in c.nodes.values():
+        if not node.alive():
+            node.start()
+    for g in wait_listening(cold), warm:
+        acquire_eventually(g, "pay/a", pay)
+
+
+def main(t):
+    c = t.cluster(3, tls=True).start()
+    first, second = (start_gateway(c, name, "--rate-failed", "off").wait_ready() for name in ("first", "second"))
+    wait_newest_level(c)
+    new_logins_work_immediately(c, (first, second))
+    pay = lock_survives_its_gateway_and_a_rotation(c, first, second, add_user(c, "pay", "pay"))
+    wrong_passwords_share_their_reads(second)
+    gateway_that_may_not_read_users_answers_503(c, pay)
+    outage_gives_503_and_spares_known_logins(t, c, first, pay)
+    c.cli("user", "remove", "pay")
+    for g in first, second:
+        wait_rejected(g, pay)
+
+
+if __name__ == "__main__":
+    run_case(main)
