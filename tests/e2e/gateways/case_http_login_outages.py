@@ -5,8 +5,8 @@ import contextlib
 import subprocess
 
 from cluster import check, equal, run_case, wait_for
-from cluster_logins import (ROUTES, ROUTES_WITHOUT_PATH, UNKNOWN, add_user, call, start_gateway, wait_rejected,
-                            write_private)
+from cluster_logins import (ROUTES, ROUTES_WITHOUT_PATH, UNKNOWN, add_user, call, start_gateway, wait_listening,
+                            wait_rejected, write_private)
 from gateway import problem, read_answer
 from gateway_logins import PASSWORD, basic
 from released import wait_newest_level
@@ -14,14 +14,6 @@ from released import wait_newest_level
 POLICY = {"version": 1, "bindings": [{"subject": "*", "roles": ["all"]}],
           "roles": {"all": {"allow": [{"verbs": ["read", "acquire"], "paths": ["local"]}]}}}
 SHORT_TIMEOUT = ("--timeout", "1s")
-
-
-def wait_listening(g):
-    def responds():
-        with contextlib.suppress(ConnectionError):
-            return g.get("/healthz").status == 200
-    wait_for(f"{g.name} to listen", 60, responds)
-    return g
 
 
 def acquire_eventually(g, name, login):
@@ -65,14 +57,6 @@ def wrong_passwords_share_their_reads(g):
     check(0 < n_reads() - before < 50, f"100 logins caused {n_reads() - before} reads")
 
 
-def gateway_that_may_not_read_users_answers_503(c, pay):
-    g = wait_listening(start_gateway(c, "denied", identity="mount/web"))
-    problem(g.acquire("pay/a", "me", headers=pay), 503, "no-users", "a valid login")
-    wait_for("the reason in /readyz", 60, lambda: b"no-users" in g.get("/readyz").body)
-    equal(g.process.text().count("cannot read the cluster's users"), 1, "the warnings")
-    g.process.shut_down()
-
-
 def outage_gives_503_and_spares_known_logins(t, c, warm, pay):
     hashed = subprocess.run(["openssl", "passwd", "-5", UNKNOWN], capture_output=True, text=True, check=True).stdout
     passwords = write_private(t, "passwords", f"plain:{UNKNOWN}\nhashed:{hashed}app:{PASSWORD}\n")
@@ -109,7 +93,6 @@ def main(t):
     new_logins_work_immediately(c, (first, second))
     pay = lock_survives_its_gateway_and_a_rotation(c, first, second, add_user(c, "pay", "pay"))
     wrong_passwords_share_their_reads(second)
-    gateway_that_may_not_read_users_answers_503(c, pay)
     outage_gives_503_and_spares_known_logins(t, c, first, pay)
     c.cli("user", "remove", "pay")
     for g in first, second:

@@ -9,8 +9,8 @@ import signal
 import subprocess
 
 from cluster import check, equal, run_case, wait_for
-from cluster_logins import (ROUTES, ROUTES_WITHOUT_PATH, UNKNOWN, add_user, call, start_gateway, wait_rejected,
-                            write_private)
+from cluster_logins import (ROUTES, ROUTES_WITHOUT_PATH, UNKNOWN, add_user, call, start_gateway, wait_listening,
+                            wait_rejected, write_private)
 from gateway import Events, problem, read_answer
 from gateway_logins import PASSWORD, basic
 from released import wait_newest_level
@@ -158,6 +158,14 @@ def wrong_passwords_lock_out_no_cluster_user(c):
     g.process.shut_down()
 
 
+def gateway_that_may_not_read_users_answers_503(c, pay):
+    g = wait_listening(start_gateway(c, "denied", identity="client/app"))
+    problem(g.acquire("pay/a", "me", headers=pay), 503, "no-users", "a valid login")
+    wait_for("the reason in /readyz", 60, lambda: b"no-users" in g.get("/readyz").body)
+    equal(g.process.text().count("cannot read the cluster's users"), 1, "the warnings")
+    g.process.shut_down()
+
+
 def no_output_shows_a_secret(t, g, login):
     secret = password_of(login)
     g.get("/locks/a", headers=basic(secret, UNKNOWN))  # The password in the wrong field.
@@ -184,6 +192,7 @@ def main(t):
     changes_end_streams_and_waiting_requests(c, g)
     local_user_moves_with_its_lock(t, c, g)
     wrong_passwords_lock_out_no_cluster_user(c)
+    gateway_that_may_not_read_users_answers_503(c, pay)
     no_output_shows_a_secret(t, g, pay)
 
 

@@ -1,4 +1,5 @@
 """Logins of the cluster's users, and gateways that accept them."""
+import contextlib
 import json
 import os
 
@@ -45,6 +46,14 @@ def write_private(t, name, content):
 
 def start_gateway(c, name, *options, identity=None, timeout=LONG_TIMEOUT, **more):
     return Gateway(c, name, ("--tls", c.tls(identity or f"gateway/{name}"), *timeout, *options), **more)
+
+
+def wait_listening(g):
+    def responds():
+        with contextlib.suppress(ConnectionError):
+            return g.get("/healthz").status == 200
+    wait_for(f"{g.name} to listen", 60, responds)
+    return g
 
 
 def wait_rejected(g, login):
