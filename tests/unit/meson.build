@@ -367,6 +367,7 @@ foreach name : [
   'wait_lease',
   'threads',
   'trees',
+  'users',
   'views',
 ]
   test(

@@ -77,6 +77,10 @@ def main(t):
     ask("member list", "member", "list")
     ask("leader transfer", "leader", "transfer", c.followers()[0].id)
     ask("cluster level", "cluster", "level")
+    for words in ("add pay --path pay", "set pay --path /", "rotate pay", "rotate pay --finish"):
+        ask("user", "user", *words.split())
+    judge(c.cli_json("user", "list"), "array of user", "user list")
+    ask("user", "user", "remove", "pay")
     policy = t.directory + "/policy.json"
     with open(policy, "w", encoding="utf-8") as f:
         f.write('{"version": 1, "roles": {}, "bindings": []}')

@@ -1,0 +1,162 @@
+#!/usr/bin/python3
+"""`holdfast user` adds, changes and removes users, only for administrators, and never shows a password twice."""
+# seconds: 3
+import hashlib
+import json
+import os
+import subprocess
+from pathlib import Path
+
+import wire
+from cluster import check, equal, run_case
+from leader import STABLE_LEADER
+from node_trust import identities
+from released import hold_level, release_level, wait_newest_level
+from wire import one
+
+USERS = 10  # Query.What
+
+
+def users(c):
+    return {u["user"]: (u["passwords"], u["paths"]) for u in c.cli_json("user", "list")}
+
+
+def fails(c, status, text, *words):
+    done = c.cli("user", *words, ok=False)
+    equal((done.returncode, done.stdout), (status, ""), f"exit status and output of {words}: {done.stderr}")
+    check(text in done.stderr, f"{words} does not report {text!r}: {done.stderr}")
+
+
+def digest_of(login):
+    return hashlib.sha256(login.strip().split(":")[1].encode()).hexdigest()
+
+
+def valid_digests(c, name):
+    with c.wait_leader().connect() as admin:
+        return set(json.loads(one(admin.query(USERS), 13)).get(name, {}).get("digests", ()))
+
+
+def users_need_feature_level_10(t):
+    c = t.cluster(1, options=["--level-wait", "100ms"])
+    os.makedirs(c.nodes[1].data, exist_ok=True)
+    hold_level(c)
+    c.start()
+    for words in (["list"], ["add", "pay", "--path", "pay"], ["remove", "pay"]):
+        fails(c, 1, "feature level 10", *words)
+    release_level(c)
+    wait_newest_level(c)
+    return c
+
+
+def commands_change_one_user(c):
+    added = c.cli("user", "add", "pay", "--path", "pay")
+    check(added.stdout.startswith("pay:hfu_") and len(added.stdout) == 41, f"the login is {added.stdout!r}")
+    equal(added.stderr.splitlines()[1:], ["  install -d -m 2770 -g pay /locks/pay"], "the hint")
+    equal(c.cli("user", "add", "all", "--path", "/").stderr, "", "the hint for the root")
+    fails(c, 1, "already exists", "add", "pay", "--path", "/")
+    c.cli("user", "rotate", "pay", "--finish")
+    equal(valid_digests(c, "pay"), {digest_of(added.stdout)}, "passwords after --finish without a rotation")
+    second = c.cli("user", "rotate", "pay").stdout
+    c.cli("user", "set", "pay", "--path", "pay", "--path", "invoices")
+    equal(c.cli("user", "list").stdout.split(), "USER PASSWORDS PATHS all 1 / pay 2 /pay,/invoices".split(), "the list")
+    c.cli("user", "rotate", "pay", "--finish")
+    equal(valid_digests(c, "pay"), {digest_of(second)}, "passwords after --finish")
+    c.cli("user", "remove", "pay")
+    for words in (["remove"], ["rotate"], ["rotate", "--finish"], ["set", "--path", "pay"]):
+        fails(c, 1, "no such user", *words, "pay")
+    equal(users(c), {"all": (1, [""])}, "the users")
+
+
+def paths_are_normalized_or_refused(c):
+    forms = ["pay", "/pay", "pay/", "/locks/pay/", "locks/a", "cafe\u0301", "caf\u00e9", "it's $x"]
+    added = c.cli("user", "add", "forms", *(f"--path={form}" for form in forms))
+    equal(users(c)["forms"], (1, ["pay", "locks/a", "caf\u00e9", "it's $x"]), "the paths")
+    check("-g forms '/locks/it'\\''s $x'\n" in added.stderr, f"the hint is not quoted: {added.stderr}")
+    for path in ("", "/locks", "/locks/", "//", "a//b", "../a", "pay/*", "pay/.holdfast", "pay\r", "a" * 256):
+        fails(c, 2, "--path", "set", "forms", "--path", path)
+    fails(c, 2, "16", "set", "forms", *(f"--path={i}" for i in range(17)))
+    fails(c, 1, "2 KiB", "set", "forms", *(f"--path={i}{'a' * 200}" for i in range(16)))
+    fails(c, 2, "--path", "add", "web")
+    for name in ("a/b", "a b", "", "a" * 65):
+        fails(c, 2, "invalid user name", "add", name, "--path", "a")
+    check("hfu_" not in c.cli("user", "remove", added.stdout.strip(), ok=False).stderr, "an error shows a password")
+
+
+def unwritten_password_is_revoked(c):
+    def write_fails(*words):
+        with open("/dev/full", "w", encoding="utf-8") as full:
+            argv = [c.test.program("holdfast"), "user", *words, "--cluster", c.addresses(), "--timeout", "60s"]
+            equal(subprocess.run(argv, stdout=full, timeout=90, check=False).returncode, 73, f"exit status of {words}")
+
+    write_fails("add", "web", "--path", "web")
+    first = c.cli("user", "add", "web", "--path", "web").stdout
+    write_fails("rotate", "web", "--json")
+    c.cli("user", "rotate", "web", "--finish")
+    equal(valid_digests(c, "web"), {digest_of(first)}, "passwords after a rotation that printed nothing")
+
+
+def connect(c, identity):
+    leader = c.wait_leader()
+    return wire.Client(leader.host, leader.client_port, 60, c.tls(identity))
+
+
+def is_denied(request):
+    try:
+        request()
+    except wire.Failure as failure:
+        equal(failure.code, "DENIED", "the failure")
+        return True
+    return False
+
+
+def only_administrators_change_users(c, outsiders, digest):
+    for identity in outsiders:
+        with connect(c, identity) as client:
+            equal(is_denied(lambda: client.query(USERS)), identity != "gateway/g", f"query denied to {identity}")
+            for action in ("add", "rotate", "finish", "set", "remove", "revoke"):
+                request = {"action": action, "name": "user/pay", "key": digest, "paths": [""]}
+                check(is_denied(lambda: identities(client, **request)), f"{identity} may {action} a user")
+            if identity.startswith("node/"):
+                rows = [row for row in json.loads(identities(client, action="list")) if row["name"] == "user/pay"]
+                equal([row["key"] for row in rows], ["hidden"], "the keys that a node can list")
+            else:
+                check(is_denied(lambda: identities(client, action="list")), f"{identity} may list the registry")
+    equal(users(c), {"pay": (1, ["pay"])}, "the users")
+
+
+def access_needs_admin_and_nothing_shows_a_digest(t):
+    audit, policy = Path(t.directory, "audit"), Path(t.directory, "policy.json")
+    c = t.cluster(1, tls=True, options=[*STABLE_LEADER, "--audit", str(audit)])
+    node = c.nodes[1]
+    node.data += "-tls"
+    c.start()
+    wait_newest_level(c)
+    logins = [c.cli("user", "add", "pay", "--path", "pay").stdout]
+    only_administrators_change_users(c, ["mount/m", "gateway/g"], digest_of(logins[0]))
+    policy.write_text(json.dumps({
+        "version": 1, "roles": {"root": {"allow": [{"verbs": ["read", "admin"], "paths": ["/"]}]}},
+        "bindings": [{"certificate": "client/test", "roles": ["root"]}]}))
+    node.kill()
+    node.start(options=["--policy", str(policy)])
+    only_administrators_change_users(c, ["mount/m", "gateway/g", "node/1", "client/ann"], digest_of(logins[0]))
+    logins.append(c.cli("user", "rotate", "pay").stdout)
+    shown = [c.cli("user", *words.split()) for words in ("rotate pay --finish --json", "list --json", "remove pay")]
+    node.process.shut_down()
+    check("user/pay" in audit.read_text(), "the audit log has no change of the user")
+    text = audit.read_text() + node.process.text() + "".join(done.stdout + done.stderr for done in shown)
+    for login in logins:
+        check(login.strip()[8:] not in text and digest_of(login) not in text, "a password or its digest was shown")
+
+
+def main(t):
+    c = users_need_feature_level_10(t)
+    commands_change_one_user(c)
+    paths_are_normalized_or_refused(c)
+    unwritten_password_is_revoked(c)
+    c.nodes[1].kill()
+    fails(c, 69, "cannot add user late", "add", "late", "--path", "a", "--timeout", "300ms")
+    access_needs_admin_and_nothing_shows_a_digest(t)
+
+
+if __name__ == "__main__":
+    run_case(main)
