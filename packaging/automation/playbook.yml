@@ -3,7 +3,16 @@
 #     ansible-playbook -i INVENTORY playbook.yml
 #
 # The inventory has the groups holdfast_nodes, holdfast_mounts and holdfast_gateways. A gateway serves HTTPS under its
-# inventory name; run `holdfast gateway add-user NAME` on it for a password.
+# inventory name.
+#
+# The variable holdfast_users, set for all hosts, lists the users that every gateway accepts. Others are left alone:
+#
+#     holdfast_users:
+#       pay: {paths: [pay, invoices]}
+#       legacy: {state: absent}
+#
+# A new user's NAME:PASSWORD is saved on the control host as NAME.login, in holdfast_login_dir. The default is the
+# directory holdfast-logins next to the inventory.
 #
 # With the variable holdfast_protect=true, a host stops its jobs before their locks move (`--protect` in holdfast(1)).
 # A host that has already joined must not be using /locks when it gets the option. Unsetting the variable removes nothing.
@@ -60,6 +69,7 @@
     - name: Choose the node that issues the join tokens
       ansible.builtin.set_fact:
         holdfast_inviter: "{{ (members + [first_node])[0] }}"
+        holdfast_had_cluster: "{{ members | length > 0 }}"
 
     - name: Create the cluster
       when: members | length == 0 and inventory_hostname == first_node and not ansible_check_mode
@@ -170,6 +180,104 @@
   environment: *environment
   vars: {invitation: [mount], directory: tls-mount, identity: mount}
   tasks: *join
+
+# This play precedes the gateways, because a gateway that joins a cluster without users creates the unconfined user app.
+- name: Manage the users
+  hosts: holdfast_nodes:holdfast_mounts:holdfast_gateways
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  run_once: true
+  environment: *environment
+  vars:
+    users: "{{ holdfast_users | default({}) | dict2items }}"
+    login_dir: "{{ holdfast_login_dir | default(inventory_dir | default(playbook_dir, true) ~ '/holdfast-logins') }}"
+    # For each user that differs from the cluster: the arguments of `holdfast user`, with the name last.
+    changes: >-
+      {%- set current = (listed_users.stdout or '[]') | from_json | items2dict(key_name='user', value_name='paths') -%}
+      {%- set result = [] -%}
+      {%- for user in users -%}
+        {%- set name = user.key | string -%}
+        {%- set paths = user.value.paths | default([]) | map('string') | list -%}
+        {%- set options = paths | map('regex_replace', '^', '--path=') | list -%}
+        {%- if user.value.state | default('present') == 'absent' -%}
+          {%- set _ = result.extend([['remove', '--', name]] if name in current else []) -%}
+        {%- elif name not in current -%}
+          {%- set _ = result.append(['add'] + options + ['--', name]) -%}
+        {%- elif paths | map('regex_replace', '^/locks(/|$)', '') | map('trim', '/') | list
+                 | symmetric_difference(current[name] | map('trim', '/') | list) -%}
+          {%- set _ = result.append(['set'] + options + ['--', name]) -%}
+        {%- endif -%}
+      {%- endfor -%}
+      {{ result }}
+  tasks:
+    - name: Bring the users up to date
+      when: users | length > 0
+      block:
+        - name: Check holdfast_users
+          ansible.builtin.assert:
+            that:
+              - item.value is mapping and item.value | list | difference(['paths', 'state']) | length == 0
+              - item.value.state | default('present') in ['present', 'absent']
+              - item.value.state | default('') == 'absent' or
+                (item.value.paths | default(none) | type_debug == 'list' and item.value.paths | length > 0 and
+                 item.value.paths | reject | list | length == 0)
+            fail_msg: "The user {{ item.key }} needs either 'paths: [PATH, ...]' or 'state: absent'."
+            quiet: true
+          loop: "{{ users }}"
+
+        - name: List the users
+          ansible.builtin.command: holdfast user list --json
+          delegate_to: "{{ holdfast_inviter }}"
+          check_mode: "{{ ansible_check_mode and not holdfast_had_cluster }}"
+          changed_when: false
+          register: listed_users
+
+        - name: Show the changes
+          ansible.builtin.debug:
+            msg: "holdfast user {{ item | join(' ') }}"
+          loop: "{{ changes }}"
+          changed_when: ansible_check_mode
+
+    - name: Apply the changes
+      when: users | length > 0 and not ansible_check_mode
+      block:
+        # A password is shown only once, so a directory that cannot store it must fail first.
+        - name: Create the directory for the logins
+          ansible.builtin.command:
+            argv: [sh, -ec, 'umask 077; mkdir -p "$0"; rm "$(mktemp "$0/.test.XXXXXX")"', "{{ login_dir }}"]
+          delegate_to: localhost
+          become: false
+          when: changes | map('first') | select('eq', 'add') | list | length > 0
+          changed_when: false
+
+        - name: Run holdfast user
+          ansible.builtin.command:
+            argv: "{{ ['holdfast', 'user', item[0], '--json'] + item[1:] }}"
+          delegate_to: "{{ holdfast_inviter }}"
+          loop: "{{ changes }}"
+          register: changed_users
+          changed_when: changed_users.rc == 0
+          failed_when: false  # The other users' logins must still be saved.
+          no_log: true
+
+        - name: Save the new logins
+          ansible.builtin.copy:
+            content: "{{ item.item[-1] }}:{{ (item.stdout | from_json).password }}\n"
+            dest: "{{ login_dir }}/{{ item.item[-1] }}.login"
+            mode: "0600"
+          delegate_to: localhost
+          become: false
+          loop: "{{ changed_users.results }}"
+          when: item.item[0] == 'add' and item.rc == 0
+          no_log: true
+
+        - name: Show the errors
+          vars:
+            failures: "{{ changed_users.results | rejectattr('rc', 'eq', 0) | list }}"
+          ansible.builtin.fail:
+            msg: "{{ failures | map(attribute='stderr') | join(' ') }}"
+          when: failures | length > 0
 
 - name: Join the gateways
   hosts: holdfast_gateways
