@@ -76,8 +76,9 @@ def holds_after_a_policy_change(s, label, policy):
 
     reload_policy(s.node, policy)
     expect_errno(errno.EACCES, lambda: os.utime(explicit), "a renewal through the mount")
-    for route in s.direct, ["--mount", s.m.dir]:
-        done = subprocess.run([s.holdfast, "renew", f"{label}-explicit", "--token", token, "--timeout", "60s", *route],
+    name = f"{label}-explicit"
+    for target in [name, *s.direct], [name, "--mount", s.m.dir], [s.m.path(name)]:
+        done = subprocess.run([s.holdfast, "renew", *target, "--token", token, "--timeout", "60s"],
                               capture_output=True, text=True, timeout=90, check=False)
         equal((done.returncode, "not authorized" in done.stderr), (77, True), f"holdfast renew: {done.stderr}")
     s.c.cli("release", waiting.name, "--token", blocker)
@@ -127,10 +128,17 @@ def repaired_policy_saves_the_lease_and_an_outage_is_no_denial(s):
     check("did not respond" in text and "denied" not in text, f"the job reports: {text}")
 
 
+def mount_without_allow_other_is_no_denial_by_the_policy(s):
+    done = subprocess.run([s.holdfast, "renew", "job", "--token", "1", "--mount", s.keeper.dir], user=USER, cwd="/",
+                          capture_output=True, text=True, timeout=90, check=False)
+    equal((done.returncode, "policy" in done.stderr), (69, False), f"holdfast renew: {done.stderr}")
+
+
 def main(t):
     t.need_root()
     t.need_fuse()
     s = Service(t)
+    mount_without_allow_other_is_no_denial_by_the_policy(s)
     holds_after_a_policy_change(s, "narrow", NARROW)
     holds_after_a_policy_change(s, "unbound", NOTHING)
     repaired_policy_saves_the_lease_and_an_outage_is_no_denial(s)

@@ -321,6 +321,9 @@ int cli_fail_code(const struct cli_result *r, const char *what, const char *path
 /* Report that a system call on the mount at `path` failed with errno.  Return: EXIT_UNAVAILABLE. */
 int cli_fail_mount(const char *path);
 
+/* Return true if `path` is on a mount to which the nodes' policy denies even the root directory. */
+bool cli_mount_is_denied(const char *path);
+
 /* ---- tracing.c ------------------------------------------------------------------------------- */
 
 /* Read the trace context from the environment, and start the span exporter if --otlp was given.

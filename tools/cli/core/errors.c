@@ -5,6 +5,8 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
 
 static int fail_timeout(struct cli *cli, const char *what)
 {
@@ -60,24 +62,41 @@ int cli_fail_status(struct cli *cli, int status, const char *what, const char *t
     }
 }
 
-/* Open the status file of the mount that contains `path`, or return NULL.  Only the root of the file
- * system qualifies, because a lookup in any other directory blocks during an outage. */
-static FILE *open_mount_status(const char *path)
+/* Return the mount point of the mount that contains `path`, which the caller frees, or NULL.  Only the
+ * root of the file system qualifies, because a lookup in any other directory blocks during an outage. */
+static char *mount_point_of(const char *path)
 {
-    FILE *mounts = fopen("/proc/self/mountinfo", "re"), *status = NULL;
-    char line[4096], root[4096], point[4096];
+    FILE *mounts = fopen("/proc/self/mountinfo", "re");
+    char line[4096], root[4096], point[4096], *found = NULL;
     if (mounts == NULL)
         return NULL;
-    while (status == NULL && fgets(line, sizeof line, mounts) != NULL) {
-        if (strstr(line, " - fuse.holdfast ") == NULL ||
-            sscanf(line, "%*s %*s %*s %4095s %4095s", root, point) != 2 || strcmp(root, "/") != 0 ||
-            (strcmp(path, point) != 0 && !lock_is_below(bytes_str(path), bytes_str(point))))
-            continue;
-        AUTO_FREE char *file = xasprintf("%s/" LOCK_COMPONENT_RESERVED "/status", point);
-        status = fopen(file, "re");
-    }
+    while (found == NULL && fgets(line, sizeof line, mounts) != NULL)
+        if (strstr(line, " - fuse.holdfast ") != NULL &&
+            sscanf(line, "%*s %*s %*s %4095s %4095s", root, point) == 2 && strcmp(root, "/") == 0 &&
+            (strcmp(path, point) == 0 || lock_is_below(bytes_str(path), bytes_str(point))))
+            found = xstrdup(point);
     (void)fclose(mounts);
-    return status;
+    return found;
+}
+
+/* Open the status file of the mount that contains `path`, or return NULL. */
+static FILE *open_mount_status(const char *path)
+{
+    AUTO_FREE char *point = mount_point_of(path);
+    AUTO_FREE char *file =
+        point != NULL ? xasprintf("%s/" LOCK_COMPONENT_RESERVED "/status", point) : NULL;
+    return file != NULL ? fopen(file, "re") : NULL;
+}
+
+/* stat() needs no permission on the mount's root itself.  If the kernel keeps this user out of the
+ * mount, statvfs() fails or returns zeros. */
+bool cli_mount_is_denied(const char *path)
+{
+    AUTO_FREE char *point = mount_point_of(path);
+    struct statvfs counts;
+    struct stat st;
+    return point != NULL && stat(point, &st) < 0 && errno == EACCES &&
+           statvfs(point, &counts) == 0 && counts.f_namemax != 0;
 }
 
 /* A mount returns ETIMEDOUT if the cluster does not respond.  Its status file has the reason. */
@@ -101,14 +120,20 @@ int cli_fail_mount(const char *path)
             EXIT_UNAVAILABLE,
             "cannot access %s: Connection timed out: %s; 'holdfast doctor' shows the remedy", path,
             cause_of_timeout(path));
-    if (errno == EACCES || errno == EPERM)
+    int error = errno;
+    if (error == EACCES && cli_mount_is_denied(path))
+        return cli_fail(EXIT_NOT_ALLOWED,
+                        "cannot access %s: not authorized: the nodes' policy does not let this "
+                        "mount read any path; bind the mount's certificate to a role there",
+                        path);
+    if (error == EACCES || error == EPERM)
         return cli_fail(
             EXIT_UNAVAILABLE,
             "cannot access the mount at %s: %s; run the command as a user who can read it", path,
-            strerror(errno));
+            strerror(error));
     return cli_fail(EXIT_UNAVAILABLE,
                     "the mount at %s does not respond: %s; 'holdfast doctor' shows the remedy",
-                    path, strerror(errno));
+                    path, strerror(error));
 }
 
 int cli_fail_code(const struct cli_result *r, const char *what, const char *path)

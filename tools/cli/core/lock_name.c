@@ -115,6 +115,10 @@ static int through_mount(struct cli *cli, const char *argument, char **ret_path)
         int code = cli_fail_mount(argument);
         return mount_error == ETIMEDOUT ? code : EXIT_USAGE;
     }
+    if (cli_mount_is_denied(argument)) {
+        errno = EACCES;
+        return cli_fail_mount(argument);
+    }
     return cli_fail(EXIT_USAGE,
                     "%s is not on a Holdfast mount; mount the file system, or use a lock name, "
                     "which must not start with a slash",
