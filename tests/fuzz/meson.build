@@ -18,6 +18,7 @@ fuzz_model = files(
 )
 fuzz_json = files('pki.c') + (get_option('fuzz') ? files('json_mutator.c') : [])
 fuzz_admin_node = fuzz_json + files(
+  '../../raftstore/auth/login.c',
   '../../raftstore/node/member_address.c',
   '../../raftstore/node/node_certificates.c',
   '../../raftstore/node/node_identities.c',
