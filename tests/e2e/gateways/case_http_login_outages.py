@@ -57,6 +57,26 @@ def wrong_passwords_share_their_reads(g):
     check(0 < n_reads() - before < 50, f"100 logins caused {n_reads() - before} reads")
 
 
+def deposed_leader_confirms_nothing(c, pay):
+    g = start_gateway(c, "late", timeout=SHORT_TIMEOUT).wait_ready()
+    old, others = c.wait_leader(), c.followers()
+    g.process.freeze()
+    old.process.freeze()
+    c.wait_leader()
+    added = c.cli("user", "add", "new", "--path", "new", cluster=c.addresses(*(node.id for node in others)))
+    login = basic(*added.stdout.strip().split(":"))
+    for node in others:
+        node.process.freeze()
+    old.process.cont()
+    g.process.cont()
+    # The former leader may receive the new user from its socket buffers, but it cannot confirm a read.
+    problem(g.acquire("new/a", "me", headers=login), 503, "no-users", "a login that is newer than the copy")
+    problem(g.acquire("elsewhere", "me", headers=pay), 403, "forbidden", "a known login")
+    for node in others:
+        node.process.cont()
+    acquire_eventually(g, "new/a", login)
+
+
 def outage_gives_503_and_spares_known_logins(t, c, warm, pay):
     hashed = subprocess.run(["openssl", "passwd", "-5", UNKNOWN], capture_output=True, text=True, check=True).stdout
     passwords = write_private(t, "passwords", f"plain:{UNKNOWN}\nhashed:{hashed}app:{PASSWORD}\n")
@@ -69,7 +89,8 @@ def outage_gives_503_and_spares_known_logins(t, c, warm, pay):
             problem(response, 503, "no-users", "a login during an outage")
             check("retry-after" in response.headers, "Retry-After is missing")
     # A denial needs no quorum, so 403 shows that the login was accepted without a read.
-    for g, login in (warm, pay), (cold, basic("plain", UNKNOWN)), (cold, basic("hashed", UNKNOWN)), (cold, basic("app")):
+    local_logins = basic("plain", UNKNOWN), basic("hashed", UNKNOWN), basic("app")
+    for g, login in (warm, pay), *((cold, login) for login in local_logins):
         problem(g.acquire("elsewhere", "me", headers=login), 403, "forbidden", f"a known login at {g.name}")
     problem(cold.acquire("local/a", "me", headers=basic("app", "a-wrong-password")), 401, "unauthorized", "a typo")
 
@@ -93,6 +114,7 @@ def main(t):
     new_logins_work_immediately(c, (first, second))
     pay = lock_survives_its_gateway_and_a_rotation(c, first, second, add_user(c, "pay", "pay"))
     wrong_passwords_share_their_reads(second)
+    deposed_leader_confirms_nothing(c, pay)
     outage_gives_503_and_spares_known_logins(t, c, first, pay)
     c.cli("user", "remove", "pay")
     for g in first, second:

@@ -19,8 +19,10 @@ EVERYTHING = {"allow": [{"verbs": ["read", "acquire", "break", "admin"], "paths"
 LOCAL_POLICY = {"version": 1, "bindings": [{"subject": "*", "roles": ["all"]}],
                 "roles": {"all": {**EVERYTHING, "deny": [{"verbs": ["acquire"], "paths": ["pay/local"]}]}}}
 NODE_POLICY = {"version": 1,
-               "bindings": [{"certificate": name, "roles": ["all"]} for name in ("client/test", "node/*", "gateway/*")],
-               "roles": {"all": {**EVERYTHING, "deny": [{"verbs": ["acquire"], "paths": ["pay/nodes"]}]}}}
+               "bindings": [{"certificate": "client/app", "roles": ["app"]},
+                            *({"certificate": n, "roles": ["all"]} for n in ("client/test", "node/*", "gateway/*"))],
+               "roles": {"all": {**EVERYTHING, "deny": [{"verbs": ["acquire"], "paths": ["pay/nodes"]}]},
+                         "app": {"allow": [{"verbs": ["read", "acquire"], "paths": ["/"]}]}}}
 OPERATOR = basic("operator")
 
 
@@ -97,10 +99,10 @@ def changes_end_streams_and_waiting_requests(c, g):
             equal(g.acquire(f"{name}/a", "holder", headers=OPERATOR).status, 200, "the holder")
             streams[name] = stack.enter_context(contextlib.closing(Events(g, f"/locks/{name}/a/events", login)))
             streams[name].until("state")
-            body = {"lock_ids": ["shop/a", f"{name}/b" if name == "shop" else "cart/a"], "owner_id": name, "ttl": 60}
-            waiters[name] = send(stack, g, "acquire-all", {**body, "wait": 600}, login)
+            body = {"lock_ids": ["shop/a", f"{name}/b"], "owner_id": name, "ttl": 60, "wait": 600}
+            waiters[name] = send(stack, g, "acquire-all", body, login)
         queued = g.acquire("cart/a", "leased", headers=login, wait_id="w", ticket=1, wait_ttl=600).json
-        equal(g.post("wait", {"wait_id": "w"}, headers=login).json["generation"], queued["generation"], "the generation")
+        equal(g.post("wait", {"wait_id": "w"}, headers=login).json["generation"], queued["generation"], "a poll")
         poll = send(stack, g, "wait", {"wait_id": "w", "wait": 300}, login)
         wait_for("the waiters", 60, lambda: g.metric("holdfast_gateway_waiting") == 3)
 

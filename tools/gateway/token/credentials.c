@@ -1,6 +1,7 @@
 /* Authenticates access tokens and passwords, and limits failed logins. */
 #include "tools/gateway/token/authenticator_internal.h"
 
+#include "raftstore/base/json_set.h"
 #include "raftstore/base/log.h"
 #include "tools/gateway/token/jwt.h"
 
@@ -66,7 +67,7 @@ void authenticator_on_verified(void *arg, const struct password_attempt *attempt
     }
     if (json_object_size(a->not_local) >= NOT_LOCAL_MAX)
         (void)json_object_clear(a->not_local);
-    (void)json_object_set_new(a->not_local, digest, json_true());
+    json_set(a->not_local, digest, json_true());
 }
 
 /* ---- Callers --------------------------------------------------------------------------- */
