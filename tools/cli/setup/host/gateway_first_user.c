@@ -16,7 +16,9 @@ static void on_users(void *arg, const struct client_reply *reply)
 {
     struct users_call *call = arg;
     call->status = reply->status;
-    if (reply->status != 0)
+    if (reply->status == 0 && reply->query->code == LOCK_INVALID)
+        call->status = -EINVAL;
+    if (call->status != 0)
         return;
     json_auto_t *users =
         json_loadb((const char *)reply->query->users.data, reply->query->users.len, 0, NULL);
