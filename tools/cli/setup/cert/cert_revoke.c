@@ -2,6 +2,7 @@
 #include "tools/cli/core/wait.h"
 #include "tools/cli/setup/cert/cert_inventory.h"
 
+#include "raftstore/auth/login.h"
 #include "raftstore/base/address.h"
 #include "raftstore/base/json_set.h"
 
@@ -123,7 +124,12 @@ int cert_revoke(struct cli *cli, bool force, int n, char **names)
 {
     const char *dirs[CERT_DIRS_MAX], *own = NULL;
     for (int i = 0; i < n; i++)
-        if (parse_name(names[i], &(struct identity){0}) < 0)
+        if (login_user_of(names[i]) != NULL)
+            return cli_fail(EXIT_USAGE,
+                            "cannot revoke %s: a user has no certificate.  Run 'holdfast user "
+                            "remove %s'",
+                            names[i], login_user_of(names[i]));
+        else if (parse_name(names[i], &(struct identity){0}) < 0)
             return cli_fail(EXIT_USAGE,
                             "invalid certificate name '%s': use node/ID, mount/HOST, gateway/NAME "
                             "or client/NAME",

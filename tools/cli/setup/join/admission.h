@@ -40,8 +40,9 @@ struct admission {
     bool (*resolves)(void *arg, const char *host);
     /* Returns true if the inviting host can connect to `address`.  Optional. */
     bool (*reaches)(const char *address);
-    /* Returns the rows of identities_list(), owned by the caller; NULL if the cluster has no
-     * registry; or NULL with *ret_message set.  This callback and the next are optional. */
+    /* Returns the rows of identities_list() without the users, owned by the caller; NULL if the
+     * cluster has no registry; or NULL with *ret_message set.  This callback and the next are
+     * optional. */
     json_t *(*rows)(void *arg, char **ret_message);
     /* Calls identities_record().  Returns NULL, or an owned error message. */
     char *(*record)(void *arg, const char *action, const char *pem, uint64_t node_id);

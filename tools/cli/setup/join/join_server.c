@@ -12,6 +12,7 @@
 #include "tools/cli/setup/members.h"
 #include "tools/cli/setup/setup.h"
 
+#include "raftstore/auth/login.h"
 #include "raftstore/base/json_set.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/notify.h"
@@ -114,6 +115,10 @@ static json_t *query_rows(void *arg, char **ret_message)
     int rv = identities_list(registry, NULL, &rows);
     if (rv < 0 && rv != -ENOTSUP)
         *ret_message = fail_registry(registry);
+    /* Users are not hosts, and the "node" of their records is a serial, not a node's id. */
+    for (size_t i = json_array_size(rows); i-- > 0;)
+        if (login_user_of(cert_string(json_array_get(rows, i), "name")) != NULL)
+            (void)json_array_remove(rows, i);
     identities_close(registry);
     return rows;
 }
