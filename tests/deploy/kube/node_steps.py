@@ -41,6 +41,42 @@ def gateways_accept_only_tokens_for_their_audience():
         assert workers.request(token, "acquire", lock_id="payments/a", owner_id="a", ttl=1) == {"status": 401}
 
 
+def expect_status(login, directory, expected):
+    def has_status():
+        response = workers.request(login, "acquire", lock_id=f"{directory}/login", owner_id="a", ttl=1)
+        return response.get("status", 200) == expected
+
+    wait_for(f"status {expected} in {directory}", has_status)
+
+
+def user_is_confined_and_rotated():
+    def stored_login():
+        return sh("kubectl -n payments get secret holdfast-login -o 'jsonpath={.data.login}' | base64 -d")
+
+    add, change, rotate, finish = blocks("Give a team a login")
+    sh(add)
+    first = stored_login()
+    expect_status(first, "payments", 200)
+    expect_status(first, "invoices", 403)
+    assert attempt(add).returncode != 0 and stored_login() == first
+    sh(change + change)
+    expect_status(first, "invoices", 200)
+    sh(rotate)
+    second = stored_login()
+    for login in first, second:
+        expect_status(login, "payments", 200)
+    sh(finish)
+    expect_status(first, "payments", 401)
+    expect_status(second, "payments", 200)
+    assert "hfu_" not in sh("kubectl -n holdfast logs --tail -1 --selector app.kubernetes.io/part-of=holdfast")
+
+
+def user_is_added_with_renewed_certificates():
+    for node in 1, 2, 3:
+        login = holdfast(f"user add team{node} --path team{node} 2>>status.log", node).strip()
+        expect_status(login, f"team{node}", 200)
+
+
 def upgrade_and_rollback_keep_members_data_and_locks():
     with workers.keeping_all_locks():
         for section, version in ("Upgrade", VERSION), ("Roll back", PREVIOUS), ("Upgrade", VERSION):

@@ -1,4 +1,5 @@
 """The clients that hold locks during all steps, and the record of when each of them has worked."""
+import base64
 import contextlib
 import itertools
 import json
@@ -90,10 +91,11 @@ def token_of(namespace, audience="holdfast"):
 
 
 def request(token, call, **body):
-    """Return a gateway's response, which includes `status` for an error."""
+    """Return a gateway's response, which includes `status` for an error.  `token` can also be NAME:PASSWORD."""
+    authorization = f"Basic {base64.b64encode(token.encode()).decode()}" if ":" in token else f"Bearer {token}"
     context = ssl.create_default_context(cafile="holdfast-certificates/ca.crt")
     message = urllib.request.Request(f"https://{GATEWAY}/locks/{call}", json.dumps(body).encode(),
-                                     {"Authorization": f"Bearer {token}"})
+                                     {"Authorization": authorization})
     try:
         with urllib.request.urlopen(message, timeout=15, context=context) as response:
             return json.load(response)
