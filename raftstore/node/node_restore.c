@@ -16,6 +16,7 @@
 #include "raftstore/node/node_internal.h"
 #include "raftstore/node/restore_source.h"
 #include "raftstore/node/restore_trust.h"
+#include "raftstore/node/restore_users.h"
 #include "raftstore/store/snapshot_file.h"
 #include "raftstore/store/store_files.h"
 #include "raftstore/tls/certificate.h"
@@ -37,6 +38,7 @@ struct recovered {
     struct restore_source source;
     uint64_t index;    /* First index of the new cluster. */
     uint64_t gap;      /* Distance from any index of the data that the new cluster replaces. */
+    uint64_t newest;   /* Highest index of the source and of the old data that was merged. */
     bool has_old_data; /* The data of the replaced cluster was found. */
     uint64_t ttl_ms;   /* Longest known TTL of the old cluster. */
 };
@@ -67,6 +69,8 @@ static void merge_directory(uv_loop_t *loop, const char *path, struct recovered 
         json_t *records =
             restore_trust_records(old.table, is_newer ? REGISTRY_RECORDED : REGISTRY_REMOVED);
         restore_trust_merge(r->source.table, records, path);
+        restore_users_merge(r->source.table, records, old.index > r->newest, path);
+        r->newest = old.index > r->newest ? old.index : r->newest;
         json_decref(records);
         r->has_old_data = true;
         if (is_newer)
@@ -103,6 +107,7 @@ static void merge_revoked_file(const char *tls, struct recovered *r)
         LOG_WARN("cannot read revocations: the file is unreadable or corrupt", "file=%s",
                  log_quote(bytes_str(path)));
     restore_trust_merge(r->source.table, records, path);
+    restore_users_merge(r->source.table, records, false, path);
     json_decref(records);
     free(path);
 }
@@ -118,6 +123,7 @@ static void report_trust(const struct node_config *config, const struct recovere
              "remedy=\"check 'holdfast cert list', and repeat them with 'holdfast cert revoke'\"");
     LOG_WARN("the new cluster trusts these administrators, and unrecorded certificates of its CA",
              "administrators=\"%s\"", (const char *)list.data);
+    restore_users_report(r->source.table);
     buf_deinit(&list);
     json_decref(names);
 }
@@ -257,6 +263,7 @@ int node_restore(const struct node_config *config,
     if (rv == 0) {
         r.gap = opt->take_over ? REPLICA_ERA_GAP : INDEX_GAP;
         r.index = r.source.index + r.gap;
+        r.newest = r.source.index;
         (void)lock_export(r.source.table, visit_ttl, &r.ttl_ms);
         rv = restore(&loop, config, &r, opt, conf, ret_message);
     }

@@ -320,6 +320,7 @@ foreach path : [
   'raftstore/listener/scheduler',
   'raftstore/node/node',
   'raftstore/node/peers',
+  'raftstore/node/restore_users',
   'raftstore/stream/stream_share',
   'raftstore/stream/stream_tls',
 ]

@@ -2,7 +2,9 @@
  * the loss of the node's data and the restore of an older backup.
  *
  * CERTIFICATE_REVOKED_FILE has the registry's records of every name with a key that is revoked,
- * removed or excluded.  Failures are at most warnings, because the renewal service retries. */
+ * removed or excluded, and of every user.  A user's keys are the digests of its passwords, which a
+ * removal or a finished rotation revokes.
+ * Failures are at most warnings, because the renewal service retries. */
 #ifndef HOLDFAST_TOOLS_CLI_SETUP_REVOCATIONS_H
 #define HOLDFAST_TOOLS_CLI_SETUP_REVOCATIONS_H
 

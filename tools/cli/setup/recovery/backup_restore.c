@@ -146,6 +146,7 @@ static int confirm(const struct backup_restore *r)
         "  - Locks of flock, fcntl and 'holdfast run' are released.\n"
         "  - Later revocations and removals are undone, unless this host or a returning "
         "node knows them.\n"
+        "  - Later changes to users are undone, unless this host knows them.\n"
         "  - Fencing tokens can decrease if there was a later restore or take-over, "
         "unless this host has its data.\n    Mounts and gateways may then need a restart.\n"
         "%s\n",
@@ -316,12 +317,13 @@ int cli_backup_restore(struct cli *cli, const struct cli_options *options, int n
         RETURN_IF_FAILED(restore(&r));
     RETURN_IF_FAILED(start_services(&r));
     (void)unlink(HOST_NODE_DATA "/" UNFINISHED);
-    (void)printf("The restore is complete, and locks can be acquired.\n\n"
-                 "On each other node, run as root:\n\n"
-                 "    holdfast cluster join %s\n\n"
-                 "A host that was reinstalled or has a newer CA needs a join token instead.\n"
-                 "For each node that does not return, run 'holdfast cert revoke node/ID'.\n"
-                 "Then check 'holdfast cert list', and take a new backup.\n",
-                 r.node->client);
+    (void)printf(
+        "The restore is complete, and locks can be acquired.\n\n"
+        "On each other node, run as root:\n\n"
+        "    holdfast cluster join %s\n\n"
+        "A host that was reinstalled or has a newer CA needs a join token instead.\n"
+        "For each node that does not return, run 'holdfast cert revoke node/ID'.\n"
+        "Then check 'holdfast cert list' and 'holdfast user list', and take a new backup.\n",
+        r.node->client);
     return EXIT_DONE;
 }
