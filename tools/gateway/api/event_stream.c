@@ -62,7 +62,7 @@ struct stream {
     struct held_back {
         uint64_t index;
         struct buf text;
-    } * held_back; /* Events to send once the query for the lock's state completes. */
+    } *held_back; /* Events to send once the query for the lock's state completes. */
     size_t n_held_back, n_held_back_alloc;
 };
 TAILQ_HEAD(stream_list, stream);
