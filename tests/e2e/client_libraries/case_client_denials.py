@@ -2,7 +2,7 @@
 """All clients report a denied renewal as a denial, and an outage as an outage.
 
 case_clients.py describes the drivers."""
-# seconds: 20
+# seconds: 30
 # sanitized: no
 import threading
 

@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 """After a policy change, locks of a session stay held.  A lease lasts until its deadline, and its holder then reports
 the denial instead of an outage."""
-# seconds: 20
+# seconds: 30
 import errno
+import fcntl
 import os
 import re
 import subprocess
@@ -52,6 +53,7 @@ class Service:
         self.direct = ["--cluster", self.c.addresses(), "--tls", self.c.tls("client/job")]
         self.m = self.c.mount("a", options="ttl=10m,timeout=60s,session_ttl=10m,allow_other")
         self.keeper = self.c.mount("b", options=f"ttl={TTL},timeout=60s,session_ttl=10m,keep")
+        self.manual = self.c.mount("c", options="ttl=6s,timeout=60s,session_ttl=10m")
         os.chmod(self.m.dir, 0o777)
 
     def jobs(self, name, *options):
@@ -59,6 +61,11 @@ class Service:
 
     def is_held(self, name):
         return self.c.cli("show", name, "--timeout", "60s", ok=False).returncode == 0
+
+
+def expect_logged_denial(mount, name):
+    line = wait_for(f"the loss of {name}", 60, lambda: re.search(f"hold lost.*{name}.*", mount.process.text()))[0]
+    check("reason=denied why=" in line, f"the mount logs: {line}")
 
 
 def holds_after_a_policy_change(s, label, policy):
@@ -73,9 +80,12 @@ def holds_after_a_policy_change(s, label, policy):
     wait_for("the waiter", 60, lambda: s.c.cli_json("show", waiting.name)["waiters"])
     kept, explicit = s.keeper.acquire(f"{label}-kept"), s.m.acquire(f"{label}-explicit")
     token = str(s.m.token(f"{label}-explicit"))
+    locked = os.open(s.m.path(f"{label}-flock"), os.O_CREAT | os.O_RDWR)
+    fcntl.flock(locked, fcntl.LOCK_EX)
+    touched = s.manual.acquire(f"{label}-touched")
 
     reload_policy(s.node, policy)
-    expect_errno(errno.EACCES, lambda: os.utime(explicit), "a renewal through the mount")
+    expect_errno(errno.EACCES, lambda: os.utime(touched), "a renewal through the mount")
     name = f"{label}-explicit"
     for target in [name, *s.direct], [name, "--mount", s.m.dir], [s.m.path(name)]:
         done = subprocess.run([s.holdfast, "renew", *target, "--token", token, "--timeout", "60s"],
@@ -93,14 +103,16 @@ def holds_after_a_policy_change(s, label, policy):
     check("SIGTERM sent" in expiring[0].log.read_text(), "a rival got the lock before the job was stopped")
     for job in expiring:
         job.expect(79, True)
-    line = wait_for("the mount's warning", 60, lambda: re.search(f"hold lost.*{label}-kept.*", s.keeper.process.text()))
-    check("reason=denied why=" in line[0], f"the mount logs: {line[0]}")
+    expect_logged_denial(s.keeper, f"{label}-kept")
+    expect_logged_denial(s.manual, f"{label}-touched")
     for job in plain:
         check(s.is_held(job.name), f"{job.name} has lost its lock")
         job.finish()
         check(not s.is_held(job.name), f"{job.name} has not released its lock")
-    os.close(kept)
-    os.close(explicit)
+    check(s.is_held(f"{label}-flock"), "the flock lock is lost")
+    for fd in kept, explicit, locked, touched:
+        os.close(fd)
+    wait_for("the release of the flock lock", 60, lambda: not s.is_held(f"{label}-flock"), 0.1)
 
 
 def repaired_policy_saves_the_lease_and_an_outage_is_no_denial(s):
@@ -128,17 +140,19 @@ def repaired_policy_saves_the_lease_and_an_outage_is_no_denial(s):
     check("did not respond" in text and "denied" not in text, f"the job reports: {text}")
 
 
-def mount_without_allow_other_is_no_denial_by_the_policy(s):
-    done = subprocess.run([s.holdfast, "renew", "job", "--token", "1", "--mount", s.keeper.dir], user=USER, cwd="/",
+def file_mode_is_not_blamed_on_the_policy(s):
+    os.chmod(s.m.dir, 0o700)
+    done = subprocess.run([s.holdfast, "renew", "job", "--token", "1", "--mount", s.m.dir], user=USER, cwd="/",
                           capture_output=True, text=True, timeout=90, check=False)
     equal((done.returncode, "policy" in done.stderr), (69, False), f"holdfast renew: {done.stderr}")
+    os.chmod(s.m.dir, 0o777)
 
 
 def main(t):
     t.need_root()
     t.need_fuse()
     s = Service(t)
-    mount_without_allow_other_is_no_denial_by_the_policy(s)
+    file_mode_is_not_blamed_on_the_policy(s)
     holds_after_a_policy_change(s, "narrow", NARROW)
     holds_after_a_policy_change(s, "unbound", NOTHING)
     repaired_policy_saves_the_lease_and_an_outage_is_no_denial(s)
