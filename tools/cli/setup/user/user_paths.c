@@ -1,4 +1,4 @@
-#include "tools/cli/admin/user_paths.h"
+#include "tools/cli/setup/user/user_paths.h"
 
 #include "raftstore/auth/policy.h"
 #include "raftstore/auth/unicode.h"

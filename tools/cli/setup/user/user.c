@@ -2,10 +2,11 @@
  *
  * Each command reads the users first, and its change names the user that it has read.  A password is
  * generated here, and only its digest leaves this process. */
-#include "tools/cli/admin/admin.h"
-#include "tools/cli/admin/user_paths.h"
+#include "tools/cli/setup/user/user.h"
+
 #include "tools/cli/core/wait.h"
 #include "tools/cli/setup/cert/revocations.h"
+#include "tools/cli/setup/user/user_paths.h"
 #include "tools/cli/status/old_gateways.h"
 
 #include "raftstore/auth/login.h"

@@ -1,6 +1,6 @@
 /* The paths to which `holdfast user` confines a user. */
-#ifndef HOLDFAST_TOOLS_CLI_ADMIN_USER_PATHS_H
-#define HOLDFAST_TOOLS_CLI_ADMIN_USER_PATHS_H
+#ifndef HOLDFAST_TOOLS_CLI_SETUP_USER_PATHS_H
+#define HOLDFAST_TOOLS_CLI_SETUP_USER_PATHS_H
 
 #include "tools/cli/core/cli.h"
 
