@@ -82,11 +82,21 @@ def paths_are_normalized_or_refused(c):
     check("hfu_" not in c.cli("user", "remove", added.stdout.strip(), ok=False).stderr, "an error shows a password")
 
 
+def argv_of(c, *words):
+    return [c.test.program("holdfast"), "user", *words, "--cluster", c.addresses(), "--timeout", "60s"]
+
+
+def merged_output_is_only_the_login(c):
+    for words in (["add", "ci", "--path", "ci"], ["rotate", "ci"]):
+        output = subprocess.check_output(argv_of(c, *words), stderr=subprocess.STDOUT, text=True, timeout=90)
+        check(output.count("\n") == 1 and digest_of(output) in valid_digests(c, "ci"), f"{words} printed {output!r}")
+
+
 def unwritten_password_is_revoked(c):
     def write_fails(*words):
         with open("/dev/full", "w", encoding="utf-8") as full:
-            argv = [c.test.program("holdfast"), "user", *words, "--cluster", c.addresses(), "--timeout", "60s"]
-            equal(subprocess.run(argv, stdout=full, timeout=90, check=False).returncode, 73, f"exit status of {words}")
+            done = subprocess.run(argv_of(c, *words), stdout=full, stderr=subprocess.PIPE, timeout=90, check=False)
+            equal(done.returncode, 73, f"exit status of {words}")
 
     write_fails("add", "web", "--path", "web")
     first = c.cli("user", "add", "web", "--path", "web").stdout
@@ -152,6 +162,7 @@ def main(t):
     c = users_need_feature_level_10(t)
     commands_change_one_user(c)
     paths_are_normalized_or_refused(c)
+    merged_output_is_only_the_login(c)
     unwritten_password_is_revoked(c)
     c.nodes[1].kill()
     fails(c, 69, "cannot add user late", "add", "late", "--path", "a", "--timeout", "300ms")

@@ -15,6 +15,8 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #define ATTEMPTS_MAX 5 /* For a request whose outcome is unknown after a leader change. */
 
@@ -122,6 +124,14 @@ static int list(struct user_command *c)
     return c->cli->json ? print_json(json_incref(rows)) : EXIT_DONE;
 }
 
+/* A script that captures the login with 2>&1 must not get a hint as part of its password. */
+static bool has_room_for_hints(void)
+{
+    struct stat out, err;
+    return isatty(STDERR_FILENO) || fstat(STDOUT_FILENO, &out) < 0 ||
+           fstat(STDERR_FILENO, &err) < 0 || out.st_dev != err.st_dev || out.st_ino != err.st_ino;
+}
+
 /* Print a new login.  Return: 0 or a negative errno. */
 static int print_login(const struct user_command *c, const char *password)
 {
@@ -165,7 +175,7 @@ static int add(struct user_command *c)
     int code = add_password(c, "add",
                             "if 'holdfast user list' shows the user, run 'holdfast user rotate' "
                             "for a password, and then again with --finish");
-    if (code == EXIT_DONE)
+    if (code == EXIT_DONE && has_room_for_hints())
         user_paths_print_hint(c->cli, c->name, c->paths);
     return code;
 }
@@ -176,7 +186,7 @@ static int rotate(struct user_command *c)
         add_password(c, "rotate",
                      "run the command again before --finish, which would otherwise keep only "
                      "a password that was never shown");
-    if (code == EXIT_DONE)
+    if (code == EXIT_DONE && has_room_for_hints())
         cli_report("older passwords stay valid until you run 'holdfast user rotate %s --finish'",
                    c->name);
     return code;
