@@ -14,29 +14,16 @@ from advice import Operator
 from cluster import Missing, check, equal, run_case, wait_for
 from download import online
 from machines import Machines
+from playbook_control import EXAMPLES, PLAY, set_up_control
 from typist import commands, roles
 
-E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-EXAMPLES = Path(E2E, "../../packaging/automation").resolve()
 HOSTS = ["a", "b", "c", "web1", "web2", "gw"]
 INVENTORY = "[holdfast_nodes]\na\nb\nc\n[holdfast_mounts]\nweb1\nweb2\n[holdfast_gateways]\ngw\n"
-PLAY = "LC_ALL=C.UTF-8 ansible-playbook -vvv -i inventory /root/playbook.yml"
-CONFIG = """[defaults]
-interpreter_python = /usr/bin/python3
-remote_user = root
-[ssh_connection]
-ssh_executable = /root/ssh
-pipelining = true
-"""
-SSH = '#!/bin/bash\nexec ssh "${@: -2}"\n'  # The machines' ssh takes no options.
 
 
 def playbook_is_idempotent_and_logs_no_token(op):
     control = op.machines["spare"]
-    control.write("/root/inventory", INVENTORY)
-    control.write("/root/ansible.cfg", CONFIG)
-    control.write("/root/ssh", SSH, 0o755)
-    control.copy(EXAMPLES / "playbook.yml", "/root")
+    set_up_control(control, INVENTORY)
     for host in "a", "web1", "gw":
         control.write(f"/root/host_vars/{host}", "holdfast_protect: true\n")
     first, second = op.type("spare", PLAY), op.type("spare", PLAY)

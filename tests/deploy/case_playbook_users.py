@@ -6,10 +6,10 @@ import json
 import re
 import shutil
 
-from case_automation import CONFIG, EXAMPLES, PLAY, SSH
 from cluster import Missing, check, equal, run_case
 from host_users import acquire, expect_status, new_login, users_of
 from machines import Machines
+from playbook_control import PLAY, set_up_control
 from typist import Typist
 
 LOGINS = "/root/holdfast-logins"
@@ -46,8 +46,10 @@ def changes_keep_passwords_and_unlisted_users(op):
     equal(play(op, users, "--check --limit gw")[1], 1, "the changed tasks with --check")
     equal(users_of(op, "a"), before, "the users after --check")
     play(op, users, "--limit gw")
-    for login, directory, status in (pay, "invoices", 403), (pay, "pay", 200), (web, "web", 401), (manual, "manual", 200):
-        expect_status(op, "gw", login, directory, status)
+    expect_status(op, "gw", pay, "invoices", 403)
+    expect_status(op, "gw", pay, "pay", 200)
+    expect_status(op, "gw", web, "web", 401)
+    expect_status(op, "gw", manual, "manual", 200)
 
 
 def errors_lose_no_password(op):
@@ -64,11 +66,8 @@ def main(t):
     if not shutil.which("ansible-playbook"):
         raise Missing("ansible-core", "deploy")
     with Machines(t, ["a", "gw", "control"]) as machines:
-        op, control = Typist(t, machines), machines["control"]
-        control.write("/root/inventory", "[holdfast_nodes]\na\n[holdfast_mounts]\n[holdfast_gateways]\ngw\n")
-        control.write("/root/ansible.cfg", CONFIG)
-        control.write("/root/ssh", SSH, 0o755)
-        control.copy(EXAMPLES / "playbook.yml", "/root")
+        op = Typist(t, machines)
+        set_up_control(machines["control"], "[holdfast_nodes]\na\n[holdfast_mounts]\n[holdfast_gateways]\ngw\n")
         users_precede_the_gateways(op)
         changes_keep_passwords_and_unlisted_users(op)
         errors_lose_no_password(op)

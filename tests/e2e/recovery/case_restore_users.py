@@ -117,7 +117,8 @@ def repeated_removal_spares_a_later_user_of_that_name(s):
 def full_registry_repeats_only_removals_that_matter(s):
     def write_copy(rows):
         s.machines["a"].write("/root/copy", json.dumps(
-            [{"name": f"user/{name}", "key": key, "certificate": "", "node": 1, "state": "revoked"} for name, key in rows]))
+            [{"name": f"user/{name}", "key": key, "certificate": "", "node": 1, "state": "revoked"}
+             for name, key in rows]))
         s.type("a", f"cat /root/copy >{COPY}")
 
     s.type("a", STOP)
