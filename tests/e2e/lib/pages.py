@@ -109,6 +109,7 @@ def spans(name, text):
 VARIES = re.compile(r"""
     \d{4}-\d\d-\d\dT[\d:.]+Z?                             # a time
     | \b [0-9A-Z]{8} (?:-[0-9A-Z]{8}){6} \b               # a join word
+    | \b hfu_[0-9a-f]{32} \b                              # a password
     | (?<![\w.]) \d+\.\d+\.\d+ (?:\+g[0-9a-f]+(?:-dirty)?)? (?![\w.])  # a version, maybe with its commit
     | \b (?:\d+(?:\.\d+)?(?:ns|us|ms|s|m|h|d))+ \b        # a duration
     | (?<![\w.]) \d+\.\d+                                 # a number, maybe with a unit

@@ -6,7 +6,7 @@ Each cell of TABLE is one bug of one user, the culprit.  While the bug lasts:
 - a new user gets locks on both hosts;
 - no node exits or exceeds its memory;
 - `holdfast status` names the culprit within a minute, which it did not before.
-The test then follows "A service leaks or loops" in docs/operations/troubleshooting.md.
+The test then follows "Clean up after a buggy service" in docs/operations/teams.md.
 
 Nodes have 256 MiB, a small disk and an audit log.  Settings are the defaults, except for long TTLs and timeouts.
 Mounts and gateways have few descriptors, so that a leak soon reaches their limits on connections.
