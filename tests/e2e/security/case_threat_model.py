@@ -12,12 +12,19 @@ root on a mount host
     administer the cluster                     root_is_confined; case_tls.rights
 container with the mount's socket
     exceed the rights of its user on the host  user_is_confined and root_is_confined, with a bind mount
-gateway user
+cluster login
+    use another path, or a denied one          case_http_login_rights; case_teams
+    break or release another user's lock       case_http_login_rights; case_teams
+    change users                               a gateway has no such route; case_user
+    keep access after its removal              case_http_login_rights; case_teams
+local gateway user or token
     exceed either policy                       case_oauth.what_they_may; case_node_policy.http; case_deny_above
     release another subject's lock             case_oauth.what_they_may
     keep a stream with invalid credentials     case_stream_credentials; case_oauth.time_passes
 gateway user without authentication
     read private contents or notes             case_http_private
+root on a gateway's host
+    change users                               case_user
 root on a node
     connect after the host is excluded         case_compromised_node
 """
