@@ -178,7 +178,7 @@ int main(int argc, char **argv)
         return option_check_end(OPTIONS_EXIT_USAGE);
     }
     if (restore.inspect != NULL) {
-        int error = node_inspect(restore.inspect, config.policy, &message);
+        int error = node_inspect(restore.inspect, config.policy, restore.shows_digests, &message);
         return error == 0 ? OPTIONS_EXIT_OK : failed("cannot inspect the data", error, message);
     }
     if (restore.node.source != NULL) {

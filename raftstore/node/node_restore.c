@@ -8,12 +8,15 @@
  * (tools/cli/setup/cert/revocations.c). */
 #include "raftstore/node/node_restore.h"
 
+#include "raftstore/auth/login.h"
 #include "raftstore/base/clock.h"
+#include "raftstore/base/json_set.h"
 #include "raftstore/base/log.h"
 #include "raftstore/history/history.h"
 #include "raftstore/lock/restore.h"
 #include "raftstore/node/checksum.h"
 #include "raftstore/node/node_internal.h"
+#include "raftstore/node/node_trust.h"
 #include "raftstore/node/restore_source.h"
 #include "raftstore/node/restore_trust.h"
 #include "raftstore/node/restore_users.h"
@@ -287,7 +290,18 @@ static json_t *members_of(const struct restore_source *source)
     return members;
 }
 
-int node_inspect(const char *path, const char *policy, char **ret_message)
+/* The summary often reaches a terminal or a job's log, which must not show a password's digest. */
+static void hide_digests(json_t *records)
+{
+    for (size_t i = 0; i < json_array_size(records); i++) {
+        json_t *row = json_array_get(records, i);
+        if (login_user_of(node_request_field(row, "name")) != NULL &&
+            node_request_field(row, "key")[0] != '\0')
+            json_set(row, "key", json_string(LOGIN_DIGEST_HIDDEN));
+    }
+}
+
+int node_inspect(const char *path, const char *policy, bool shows_digests, char **ret_message)
 {
     struct restore_source s;
     uv_loop_t loop;
@@ -300,6 +314,8 @@ int node_inspect(const char *path, const char *policy, char **ret_message)
                               (int)lock_level(s.table), "members", members_of(&s), "administrators",
                               restore_trust_administrators(s.table, policy), "identities",
                               restore_trust_records(s.table, REGISTRY_RECORDED));
+        if (!shows_digests)
+            hide_digests(json_object_get(o, "identities"));
         if (json_dumpf(o, stdout, 0) < 0 || putchar('\n') == EOF || fflush(stdout) != 0)
             rv = -EIO;
         json_decref(o);

@@ -44,6 +44,6 @@ int node_restore(const struct node_config *config,
 
 /* Verify a snapshot file or data directory without changing it, and print a JSON summary.
  * @policy: the policy file, or NULL. Return: as node_restore(). */
-int node_inspect(const char *path, const char *policy, char **ret_message);
+int node_inspect(const char *path, const char *policy, bool shows_digests, char **ret_message);
 
 #endif

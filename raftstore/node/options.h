@@ -27,6 +27,7 @@ struct options_telemetry {
 struct options_restore {
     struct node_restore_options node; /* Its source is NULL without --restore. */
     const char *inspect;              /* The argument of --inspect, or NULL. */
+    bool shows_digests;               /* --digests */
 };
 
 /* Parse the options, printing help, the version or an error as needed.

@@ -152,6 +152,9 @@ def access_needs_admin_and_nothing_shows_a_digest(t):
     logins.append(c.cli("user", "rotate", "pay").stdout)
     shown = [c.cli("user", *words.split()) for words in ("rotate pay --finish --json", "list --json", "remove pay")]
     node.process.shut_down()
+    inspect = [t.program("holdfastd"), "--inspect", node.data]
+    shown.append(subprocess.run(inspect, capture_output=True, text=True, timeout=90, check=True))
+    check(digest_of(logins[0]) in subprocess.check_output([*inspect, "--digests"], text=True), "no digest is shown")
     check("user/pay" in audit.read_text(), "the audit log has no change of the user")
     text = audit.read_text() + node.process.text() + "".join(done.stdout + done.stderr for done in shown)
     for login in logins:

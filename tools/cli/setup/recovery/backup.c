@@ -55,7 +55,8 @@ int backup_need_gnu_option(const char *program, const char *option, const char *
 static json_t *inspect(const char *source, const char *policy)
 {
     const char *const argv[] = {
-        "holdfastd", "--inspect", source, policy != NULL ? "--policy" : NULL, policy, NULL};
+        "holdfastd", "--inspect", source, "--digests", policy != NULL ? "--policy" : NULL,
+        policy,      NULL};
     FILE *output = tmpfile();
     json_t *state = NULL;
     if (output == NULL)
