@@ -77,6 +77,9 @@ static void describe(const struct lock_table *t,
         .mode = h->exclusive ? LOCK_EXCLUSIVE : LOCK_SHARED,
         .kind = h->kind,
         .job = (uint8_t)holder.job,
+        .account = account_name(h->account),
+        .ttl_ms = h->ttl_ms,
+        .handover = (uint8_t)holder.handover,
         .texts = {[RECORD_PATH] = bytes_of(room->path, node_path_size(n)),
                   [RECORD_OWNER] = hold_owner(h),
                   [RECORD_HOST] = host_of(t, h),
@@ -136,6 +139,7 @@ static void add_record(struct lock_table *t, struct lock_record *r)
 {
     for (unsigned i = 0; i < RECORD_TEXTS; i++)
         r->texts[i] = effects_keep(t, r->texts[i]);
+    r->account = effects_keep(t, r->account);
     ARRAY_RESERVE(t->hold_records, t->n_hold_records, t->hold_records_alloc);
     t->hold_records[t->n_hold_records++] = *r;
 }

@@ -42,6 +42,10 @@ struct lock_record {
     uint8_t ending;     /* enum lock_ending. */
     bool is_downgraded; /* Only the history sets this. */
     struct bytes texts[RECORD_TEXTS];
+    /* The history does not keep the remaining fields. */
+    struct bytes account; /* The user whose quota the hold counts toward. */
+    uint32_t ttl_ms;      /* 0 for a session hold. */
+    uint8_t handover;     /* enum lock_handover. */
 };
 
 /* Storage for the texts that lock_describe() cannot borrow from the table. */

@@ -8,6 +8,7 @@
 #include "raftstore/node/node.h"
 #include "raftstore/node/node_audit.h"
 #include "raftstore/node/node_history.h"
+#include "raftstore/node/node_losses.h"
 #include "raftstore/node/peers.h"
 #include "raftstore/replica/replica.h"
 #include "raftstore/store/snapshot_shadow.h"
@@ -152,6 +153,7 @@ struct node {
     struct progress progress; /* Of applying commands and handling their effects. */
     struct node_audit audit;
     struct node_history history;
+    struct node_losses losses;
     struct endpoint *endpoint; /* NULL if the HTTP endpoint is disabled. */
     uv_check_t check;
     uv_prepare_t prepare;

@@ -12,7 +12,14 @@ telemetry_dep = declare_dependency(
 # Audit log, span recording and counts by user, usable from any library.
 telemetry_audit_lib = static_library(
   'telemetry-audit',
-  files('audit.c', 'observe.c', 'otel_variables.c', 'span.c', 'user_counts.c'),
+  files(
+    'audit.c',
+    'lock_losses.c',
+    'observe.c',
+    'otel_variables.c',
+    'span.c',
+    'user_counts.c',
+  ),
   dependencies: [options_dep, threads_dep],
 )
 telemetry_audit_dep = declare_dependency(

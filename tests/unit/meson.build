@@ -90,8 +90,13 @@ unit_tests = {
     'sources': ['raftstore/history/history_harness.c'],
     'timeout': 120,
   },
+  'raftstore/node/node_losses': {
+    'deps': [lock_dep, telemetry_audit_dep],
+    'sources': ['../../raftstore/node/node_losses.c'],
+  },
   'raftstore/options/config_file': {'deps': [options_dep]},
   'raftstore/telemetry/audit': {'deps': [telemetry_audit_dep], 'link_args': '-Wl,--wrap=pthread_cond_timedwait'},
+  'raftstore/telemetry/lock_losses': {'deps': [telemetry_audit_dep]},
   'raftstore/telemetry/otlp': {'deps': [telemetry_otlp_dep]},
   'raftstore/telemetry/span': {'deps': [telemetry_otlp_dep]},
   'raftstore/telemetry/user_counts': {'deps': [telemetry_audit_dep]},
