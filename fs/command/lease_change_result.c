@@ -31,6 +31,10 @@ void lease_change_done(struct lease_change *a, int error)
         error == ENOENT || error == EPERM || error == ESTALE ? lease_change_former_lease(a) : NULL;
     if (former != NULL && former->left && !former->lost)
         lease_change_log_file(&a->request, a->path);
+    /* A holder that renews its expired lease has not planned the expiry. */
+    if (error == ESTALE && a->command.verb == COMMAND_RENEW && a->lease != NULL &&
+        a->lease->is_presumed_planned)
+        a->request.fs->loss.on_real_loss(a->request.fs, a->lease->uid, LOSS_EXPIRED);
     /* A holder's release continues in the background even if it timed out before it was sent. */
     if (error == ETIMEDOUT && a->command.verb == COMMAND_RELEASE &&
         fuse_request_waiting(&a->request) && caller_holds_lease(a))
@@ -180,6 +184,8 @@ static int finish_renewal(struct lease_change *a, const struct client_result *r)
 {
     if (a->lease != NULL && a->lease->deadline != NULL)
         client_lease_note_denial(a->lease->deadline, r);
+    if (a->lease != NULL)
+        a->lease->has_failed_renewal = r->status != 0;
     return errno_of(a, r) == 0 ? lease_change_renewed(a, r) : finish_change(a, r);
 }
 

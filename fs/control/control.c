@@ -496,5 +496,6 @@ void control_free(struct control *c)
     saved_end(&c->fs->saved, &c->events.saved);
     event_log_clear(&c->events.log);
     control_locks_free(c);
+    lock_losses_deinit(&c->losses);
     free(c);
 }

@@ -51,4 +51,7 @@ void control_session(struct fs *fs, enum client_session_event event);
 void control_lease_lost(struct fs *fs, const struct lease *h);
 void control_lock_lost(struct fs *fs, const struct lock_owner *l);
 
+/* Record for the metrics that a program of the user `uid` has lost a lock that it relied on. */
+void control_real_loss(struct fs *fs, uid_t uid, enum loss_reason reason);
+
 #endif

@@ -14,6 +14,7 @@
 #include "fs/control/event_log.h"
 #include "fs/core/subscriptions.h"
 #include "raftstore/base/buf.h"
+#include "raftstore/telemetry/lock_losses.h"
 #include "raftstore/telemetry/process.h"
 
 #define CONTROL_SESSION_EVENTS (CLIENT_SESSION_ENDED + 1)
@@ -137,6 +138,7 @@ struct control {
     uint64_t n_session_events[CONTROL_SESSION_EVENTS];
     uint64_t n_leases_lost;
     uint64_t n_locks_lost[2]; /* Indexed by enum lock_owner_kind. */
+    struct lock_losses losses;
     bool closed;
 };
 

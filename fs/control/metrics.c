@@ -6,6 +6,7 @@
 #include "fs/ops/rate_limit.h"
 #include "raftstore/base/prometheus.h"
 #include "raftstore/base/version.h"
+#include "raftstore/telemetry/user_counts.h"
 
 #include <string.h>
 
@@ -75,6 +76,22 @@ static void add_session(const struct control *c, const struct client_info *info,
                               control_left_ns(info->session_deadline_boot_ns));
 }
 
+void control_real_loss(struct fs *fs, uid_t uid, enum loss_reason reason)
+{
+    struct user_label user;
+    if (reason == LOSS_UNMOUNTED) /* The operator has ended the mount, and its metrics with it. */
+        return;
+    user_label_set_uid(&user, bytes_str(fs->namer.host), uid);
+    struct lock_loss loss = {
+        .user = user_label_bytes(&user),
+        .host = bytes_str(fs->namer.host),
+        .holder = LOSER_MOUNT,
+        .is_broken = reason == LOSS_BROKEN || reason == LOSS_RELEASED || reason == LOSS_RENAMED,
+        .wall_ns = control_wall_ms() * NS_PER_MS,
+    };
+    lock_losses_add(&fs->control->losses, &loss);
+}
+
 static void add_holds(struct fs *fs, struct buf *out)
 {
     const struct control *c = fs->control;
@@ -93,6 +110,8 @@ static void add_holds(struct fs *fs, struct buf *out)
     prometheus_labelled(&p, "kind", "lease", c->n_leases_lost);
     prometheus_labelled(&p, "kind", "flock", c->n_locks_lost[LOCK_OWNER_FLOCK]);
     prometheus_labelled(&p, "kind", "fcntl", c->n_locks_lost[LOCK_OWNER_FCNTL]);
+    lock_losses_metrics(&c->losses, "holdfast_mount_lock_loss_timestamp_seconds",
+                        control_wall_ms() * NS_PER_MS, out);
 }
 
 static void add_events(const struct control_events *e, struct buf *out)

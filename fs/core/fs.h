@@ -54,6 +54,8 @@ LIST_HEAD(poller_list, poller);
 struct loss_hooks {
     void (*on_lock_lost)(struct fs *fs, const struct lock_owner *l);
     void (*on_lease_lost)(struct fs *fs, const struct lease *lease);
+    /* A program of the user `uid` relied on the lost lock, unlike on a lease that was left to expire. */
+    void (*on_real_loss)(struct fs *fs, uid_t uid, enum loss_reason reason);
     void (*wake_pollers)(struct handle *h); /* `h` may be NULL. */
     int (*fence)(struct fuse_request *r, Hf__Command *change, struct fence_list *list);
     void (*on_jobs_ended)(struct fs *fs);

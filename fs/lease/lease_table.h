@@ -69,6 +69,9 @@ struct lease {
     /* In state LEASE_ENDED: the lease expired, or another client broke or released it. */
     bool lost;
     bool is_reported; /* lease_report() has been called.  Not saved. */
+    /* The lease has expired without a sign that its holder relied on it.  Not saved. */
+    bool is_presumed_planned;
+    bool has_failed_renewal; /* The latest renewal by the holder got no result.  Not saved. */
     /* In state LEASE_RELEASING: a process other than the holder has requested that.  Not saved. */
     bool is_taken;
     /* In state LEASE_ENDED: a query must show whether the lease became an ordinary directory. */

@@ -118,6 +118,7 @@ static void on_lost(struct pass *pass, struct lock_owner *l)
     lock_owner_set_lost(l, true);
     fence_note_loss(l, process);
     fs->loss.on_lock_lost(fs, l);
+    fs->loss.on_real_loss(fs, l->uid, session_loss_cause(fs).reason);
     lock_owner_each_handle(l, fs->loss.wake_pollers);
     loss_log_lock(bytes_str(l->path), l->token, process.pid, session_loss_cause(fs));
 }
@@ -231,6 +232,7 @@ static void give_up(struct fs *fs, struct lock_owner *l, struct loss_cause cause
     if (!l->lost || l->notice == NOTICE_NONE || is_stopping) {
         loss_log_lock(bytes_str(l->path), l->token, process.pid, cause);
         fs->loss.on_lock_lost(fs, l);
+        fs->loss.on_real_loss(fs, l->uid, cause.reason);
         fence_note_loss(l, process);
     }
     lose(l);
@@ -393,8 +395,17 @@ void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause)
     }
     if (h->lost || h->is_reported) /* Only the grace period of a reported loss has ended. */
         return;
-    loss_log_lease(bytes_str(h->at->path), h->token, h->n_successors > 0 ? h->successors[0].pid : 0,
-                   cause);
+    uint32_t pid = h->n_successors > 0 ? h->successors[0].pid : 0;
+    bool is_relied_on =
+        auto_renew_is_active(h) || h->was_renewed || h->has_failed_renewal || cause.denial != NULL;
+    h->is_presumed_planned =
+        !is_relied_on && (cause.reason == LOSS_EXPIRED || cause.reason == LOSS_UNKNOWN);
+    if (h->is_presumed_planned)
+        loss_log_expiry(bytes_str(h->at->path), h->token, pid);
+    else
+        loss_log_lease(bytes_str(h->at->path), h->token, pid, cause);
+    if (is_relied_on)
+        fs->loss.on_real_loss(fs, h->uid, cause.reason);
     fs->loss.on_lease_lost(fs, h);
 }
 

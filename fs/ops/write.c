@@ -92,6 +92,15 @@ static void log_refusal(const struct handle *h, const struct fuse_request *r, in
 #undef LOG_REFUSAL
 }
 
+/* A holder that writes to its expired lease has not planned the expiry. */
+static void count_missed_lease(const struct handle *h, const struct fuse_request *r)
+{
+    struct target target = target_of_inode(h->inode);
+    const struct lease *former = h->lease != NULL ? h->lease : lease_change_find_former(r, &target);
+    if (former != NULL && former->is_presumed_planned)
+        r->fs->loss.on_real_loss(r->fs, former->uid, LOSS_EXPIRED);
+}
+
 /* Reply to `r`, which has the call's FUSE request, and free the call. */
 static void finish(struct write_call *w, struct fuse_request *r, int error)
 {
@@ -99,6 +108,8 @@ static void finish(struct write_call *w, struct fuse_request *r, int error)
     if (!fuse_request_waiting(r))
         error = EINTR;
     log_refusal(h, r, error);
+    if (error == ESTALE)
+        count_missed_lease(h, r);
     /* The caller may repeat a write after these errors.  A shell ignores those of close(2). */
     bool keeps_line = error == EINTR || error == ETIMEDOUT || error == EBUSY || w->size == 0;
     if (error == 0)

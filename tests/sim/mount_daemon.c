@@ -111,6 +111,13 @@ void control_lease_lost(struct fs *fs, const struct lease *h)
     buf_add(&m->lost_leases, &h->token, sizeof h->token);
 }
 
+void control_real_loss(struct fs *fs, uid_t uid, enum loss_reason reason)
+{
+    (void)fs;
+    (void)uid;
+    (void)reason;
+}
+
 /* ---- Shutdown ---------------------------------------------------------------------------- */
 
 static void on_freed(struct call *c)
