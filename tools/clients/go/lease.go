@@ -135,7 +135,12 @@ func (l *lease) stop() (time.Duration, error) {
 
 // releaseMembers releases the locks immediately, or after keep. The lease must have stopped.
 func (l *lease) releaseMembers(end time.Duration, result report, keep time.Duration) error {
-	if result.RequestID = l.id[len(l.id)-16:]; now() < time.Duration(l.client.oldUntil.Load()) {
+	result.RequestID = l.id[len(l.id)-16:]
+	// The prefix reports a loss, which the cluster cannot see if its time stood still during an outage.
+	if errors.Is(l.Err(), ErrLost) {
+		result.RequestID = "lost-" + result.RequestID
+	}
+	if now() < time.Duration(l.client.oldUntil.Load()) {
 		result = report{}
 	}
 	return l.each(func(m *member) error {

@@ -232,7 +232,9 @@ class Lease {
 
   /** @param {number} end @param {Fields} [result] @param {number} [keep] */
   _releaseHolds(end, result, keep) {
-    const request_id = (this._adopter || this.owner).slice(-16), isOld = now() < this._gateways.oldUntil;
+    // The prefix reports a loss, which the cluster cannot see if its time stood still during an outage.
+    const prefix = this._outcome instanceof LockLostError ? "lost-" : "";
+    const request_id = prefix + (this._adopter || this.owner).slice(-16), isOld = now() < this._gateways.oldUntil;
     return finishAll(this._holds.map(async (hold, index) => {
       const failed = `cannot release "${hold.lock_id}"`;
       const body = isOld ? { keep, ...hold } : { keep, ...hold, request_id, ...result };

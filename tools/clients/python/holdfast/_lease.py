@@ -18,6 +18,7 @@ from ._types import Error, LockLost, Unavailable
 from ._wait import Waiter
 
 _RENEWAL = 10.0  # Longest interval between renewals, which bounds the time to notice a break.
+_CLOSED = "the client was closed"
 _NO_NOTES = "the gateway cannot change notes: upgrade the gateway"
 
 
@@ -62,6 +63,7 @@ class Lease:
     task: asyncio.Task[None] | None = None  # The wait or the latest renewal.
     waiter: Waiter | None = None
     _registered = _detached = _work_failed = False
+    _reports_loss = False  # The lock was lost while the application still used it.
     _started = math.inf
     _result: dict[str, Any] | None = None  # The fields that report the end of a job.
     _note: str | None = None  # Renewals repeat the latest note, in case a delayed request replaces it.
@@ -132,6 +134,7 @@ class Lease:
 
     def _lose(self, cause: str) -> None:
         if not self._loss:
+            self._reports_loss = not self.released and cause != _CLOSED
             self._loss = f"lost lock {self._target!r}: {cause}"
             if self.on_loss:
                 self.on_loss()
@@ -440,7 +443,7 @@ class Lease:
         if self.is_inherited():
             return
         next(self._stops)
-        timeout = min(timeout_max, self._stop(self.gateways.timeout, "the client was closed"))
+        timeout = min(timeout_max, self._stop(self.gateways.timeout, _CLOSED))
         task, needed, patience = self._cancel(), self.needs_release, now() + CLEANUP
         try:
             await uninterrupted(finish)
@@ -459,7 +462,8 @@ class Lease:
     def _release_body(self, name: str) -> dict[str, Any]:
         body = self._hold(name)
         if self.tokens and now() >= self.gateways.old_until:
-            body.update(self._result or (), request_id=self._request_id)
+            # The prefix reports a loss, which the cluster cannot see if its time stood still during an outage.
+            body.update(self._result or (), request_id=("lost-" if self._reports_loss else "") + self._request_id)
         return body
 
     async def send_releases(self, end: float, retried: bool) -> None:

@@ -81,7 +81,8 @@ final class Release {
     }
 
     private void send(long end, String outcome, long keep) {
-        String id = Names.randomId();
+        // The prefix reports a loss, which the cluster cannot see if its time stood still during an outage.
+        String id = (hold.state() == Hold.State.LOST ? "lost-" : "") + Names.randomId();
         long time = now();
         transport.workers.each(Lane.RELEASE, hold.names, name -> {
             Fields body = hold.identify(name).putSeconds("keep", keep);
