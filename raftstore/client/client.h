@@ -82,6 +82,8 @@ struct client_config {
     /* A session with a longer ttl sends keepalives and reports jeopardy as if it had this ttl, so
      * that most of its ttl remains when an outage begins. 0 = no limit. */
     uint64_t session_pace_ms;
+    /* The same limit for automatic lease renewals, which cost one command per lease. */
+    uint64_t lease_pace_ms;
     uint64_t connect_timeout_ms; /* Timeout for connecting to one address; 0 = 1000 ms. */
     /* TLS context for TCP connections; a reference is taken. NULL = plaintext. */
     struct tls_context *tls;

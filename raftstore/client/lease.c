@@ -156,6 +156,13 @@ static uint64_t usable_ttl_ms(const struct client_lease *l)
     return l->ttl.total_ms - l->ttl.reserved_ms;
 }
 
+/* Return the TTL that determines the intervals between renewals. */
+static uint64_t pace_ms(const struct client_lease *l)
+{
+    uint64_t max_ms = l->client->config.lease_pace_ms;
+    return max_ms != 0 ? MIN(max_ms, usable_ttl_ms(l)) : usable_ttl_ms(l);
+}
+
 /* Return the grace period that the TTL includes, whichever pending renewal executes last. */
 static uint64_t reserved_ms(const struct client_lease *l)
 {
@@ -203,8 +210,8 @@ static void schedule_renewal(struct client_lease *l, uint64_t in_ms)
         boot_timer_stop(&l->client->timers, &l->renew);
 }
 
-/* Return the time until a third of the TTL has passed.  The TTL counts from the request, so a late
- * response may leave less than a third of it. */
+/* Return the time until a third of pace_ms() has passed.  The TTL counts from the request, so a
+ * late response shortens that time. */
 static uint64_t renewal_due_ms(const struct client_lease *l)
 {
     if (needs_new_ttl(l, l->keep))
@@ -212,7 +219,7 @@ static uint64_t renewal_due_ms(const struct client_lease *l)
     struct deadline_pair now = {clock_boot_ns(l->client->config.clock), 1};
     uint64_t fresh_ns = deadline_boot_ns(&now, now.stamp_ns + l->ttl.total_ms * NS_PER_MS);
     uint64_t age_ms = fresh_ns > l->until_boot_ns ? (fresh_ns - l->until_boot_ns) / NS_PER_MS : 0;
-    return age_ms < usable_ttl_ms(l) / 3 ? usable_ttl_ms(l) / 3 - age_ms : 0;
+    return age_ms < pace_ms(l) / 3 ? pace_ms(l) / 3 - age_ms : 0;
 }
 
 bool client_has_due_renewal(struct client *c)
@@ -231,7 +238,7 @@ bool client_has_due_renewal(struct client *c)
 
 static uint64_t retry_ms(const struct client_lease *l)
 {
-    uint64_t ms = usable_ttl_ms(l) / 20;
+    uint64_t ms = pace_ms(l) / 20;
     return ms > RENEW_RETRY_MIN_MS ? ms : RENEW_RETRY_MIN_MS;
 }
 
@@ -394,7 +401,7 @@ static void on_renew(struct boot_timer *t)
     n->resolves_uncertainty = resolves_uncertainty(l);
     n->n_uncertain = l->n_uncertain;
     n->token = l->token;
-    /* Renewal starts after a third of the ttl and times out after another third, which leaves time
+    /* Renewal starts within a third of the ttl and times out after another third, which leaves time
      * for a second attempt. */
     uint64_t timeout_ms =
         usable_ttl_ms(l) / 3 > RENEW_RETRY_MIN_MS ? usable_ttl_ms(l) / 3 : RENEW_RETRY_MIN_MS;

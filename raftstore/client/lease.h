@@ -1,7 +1,7 @@
 /* Client-side tracking of a lease: its local deadline, auto-renewal and loss notification.
  *
  * A holder must stop relying on a lease at its local deadline, even if the cluster is unreachable.
- * This object runs that timer, optionally renews after a third of the ttl, and calls `on_lost`
+ * This object runs that timer, optionally renews within a third of the ttl, and calls `on_lost`
  * exactly once: at the deadline or when the cluster reports that the hold has ended. If a renewal
  * may still succeed after that, the lease is released. A client with a grace period lets the lease
  * expire instead, because its holder may still be running. Free all leases before their client. */

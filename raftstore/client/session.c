@@ -1,9 +1,9 @@
 /* Opens the client's session and keeps it alive.
  *
- * A keepalive is sent every third of the ttl, regardless of the number of holds. Keepalives are
- * never retried: each has a new sequence number and send time. The local deadline counts from the
- * send time of the last acknowledged one. When it passes, the session is reported as lost, even if
- * the cluster still has it.
+ * A keepalive is sent every third of session_pace_ms(), regardless of the number of holds.
+ * Keepalives are never retried: each has a new sequence number and send time. The local deadline
+ * counts from the send time of the last acknowledged one. When it passes, the session is reported
+ * as lost, even if the cluster still has it.
  *
  *     NONE --primary--> OPENING --OK--> OPEN --no such session--> NONE ...
  *                          `--refused, connection lost--> NONE, retry with backoff */
@@ -117,8 +117,10 @@ static void send_keepalive(struct client *c)
     uint64_t now = now_boot(c);
     uint64_t again_ms = session_pace_ms(c) / 3;
     command.op = LOCK_OP_SESSION_KEEPALIVE;
-    if (s->frame_id != 0) /* The previous keepalive has no response yet: send more often. */
-        again_ms = session_pace_ms(c) / 10;
+    /* The previous keepalive has no response yet.  Spread the SESSION_FRAMES requests that can await
+     * one over the whole ttl, so that a slow cluster's responses still count. */
+    if (s->frame_id != 0)
+        again_ms = s->granted_ttl_ms / 10;
     send_frame(c, &command, session_take_seq(c), now);
     c->n_keepalives++;
     if (again_ms < KEEPALIVE_MIN_MS)

@@ -190,6 +190,9 @@ int cli_connect(struct cli *cli, bool with_session)
         config.uid = (uint32_t)getuid();
         config.pid = (uint32_t)getpid();
     }
+    /* A longer --ttl is renewed as often as the default, so that an outage can use all the extra
+     * time. */
+    config.session_pace_ms = config.lease_pace_ms = CLI_SESSION_TTL_MS;
     config.grace_ms = cli->grace_ms;
     config.open_with_acquire = cli->open_with_acquire;
     config.events_session = with_session && cli->on_event != NULL;

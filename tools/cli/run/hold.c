@@ -19,6 +19,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #define RESPONSE_MS 5000 /* Request timeout; after it, the locks are left to expire. */
 #define LAST_TRY_MS 200  /* Request timeout if the cluster has just been silent for that long. */
@@ -169,12 +170,20 @@ int run_renew_lease(struct run *r, unsigned i, client_result_cb cb, void *arg)
     return client_command(r->cli->client, &command, r->cli->session_ttl_ms / 3 + 1, cb, arg, NULL);
 }
 
+static uint64_t check_interval_ms(const struct run *r)
+{
+    return MIN(r->cli->session_ttl_ms / 10 + 1, CHECK_MS);
+}
+
 /* Switch each lease from its initial TTL, the minimum hold time (--at-least), to automatic renewal
- * with the TTL given by --ttl. */
+ * with the TTL given by --ttl.  The switch happens at the last check before an automatic renewal
+ * would be due, so that the lease survives the same outage at any time. */
 static void check_leases(uv_timer_t *timer)
 {
     struct run *r = timer->data;
-    uint64_t soon_ns = now_boot_ns() + r->cli->session_ttl_ms * NS_PER_MS / 3 * 2;
+    uint64_t ttl_ms = r->cli->session_ttl_ms;
+    uint64_t due_ms = ttl_ms - MIN(ttl_ms, CLI_SESSION_TTL_MS) / 3;
+    uint64_t soon_ns = now_boot_ns() + (due_ms + check_interval_ms(r)) * NS_PER_MS;
     for (unsigned i = 0; i < r->grant.n; i++) {
         struct run_hold *h = &r->holds[i];
         uint64_t end_ns = h->lease != NULL ? client_lease_deadline_boot_ns(h->lease) : 0;
@@ -195,7 +204,7 @@ static void forget(struct run *r)
 
 static int begin_leases(struct run *r)
 {
-    uint64_t check_ms = r->cli->session_ttl_ms / 10 + 1;
+    uint64_t check_ms = check_interval_ms(r);
     Hf__Command command = HF__COMMAND__INIT;
     command.op = LOCK_OP_RENEW;
     command.ttl_ms = longest_ttl_ms(r);
@@ -219,7 +228,6 @@ static int begin_leases(struct run *r)
                                     on_lost, h);
         client_lease_reserve_grace(h->lease);
     }
-    check_ms = check_ms < CHECK_MS ? check_ms : CHECK_MS;
     (void)uv_timer_start(&r->renew_timer, check_leases, check_ms, check_ms); /* Cannot fail. */
     return 0;
 }

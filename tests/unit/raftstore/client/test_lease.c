@@ -70,6 +70,27 @@ static void kept_lease_is_renewed_every_third_of_its_ttl(void **state)
     harness_deinit(&h);
 }
 
+static void long_lease_is_renewed_at_the_configured_pace(void **state)
+{
+    enum { TTL_MS = 900000, PACE_MS = 300 };
+    struct harness h;
+    struct follower f = {0};
+    struct outcome o;
+    (void)state;
+    harness_init(&h, 1);
+    harness_client_with(&h, 1,
+                        (struct client_config){.session_ttl_ms = 5000, .lease_pace_ms = PACE_MS});
+    uint64_t start = clock_boot_ns(clock_system());
+    harness_acquire(&h, TTL_MS, 0, 2000, &o);
+    RUN_UNTIL(&h, o.n == 1);
+    struct client_lease *l = client_lease_new(h.client, bytes_str("a/b"), o.token, TTL_MS,
+                                              o.deadline_boot_ns, true, on_lost, &f);
+    RUN_UNTIL(&h, fake_find(&h.cluster, LOCK_OP_RENEW, 0) != NULL);
+    assert_true(clock_boot_ns(clock_system()) - start > PACE_MS / 4 * NS_PER_MS);
+    client_lease_free(l);
+    harness_deinit(&h);
+}
+
 static void lease_from_a_late_response_is_renewed_before_its_deadline(void **state)
 {
     struct harness h;
@@ -392,6 +413,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(lease_is_lost_at_its_local_deadline),
         cmocka_unit_test(kept_lease_is_renewed_every_third_of_its_ttl),
+        cmocka_unit_test(long_lease_is_renewed_at_the_configured_pace),
         cmocka_unit_test(lease_from_a_late_response_is_renewed_before_its_deadline),
         cmocka_unit_test(renewal_is_retried_immediately_in_a_new_session),
         cmocka_unit_test(cluster_response_overrides_the_local_deadline),
