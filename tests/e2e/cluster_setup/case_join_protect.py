@@ -24,10 +24,12 @@ def changes(op: Operator, host: str, command: str) -> bool:
 
 
 def printed_commands_pass_the_option_on(op: Operator) -> None:
-    node, mount = commands(op.type("a", "holdfast cluster create --protect"))
+    created = op.type("a", "holdfast cluster create --protect")
+    node, mount = commands(created)
     check("--protect" in mount, mount)
-    op.type("b", node)
-    op.type("b", "holdfast cluster invite mount | ssh web1 holdfast cluster join -")
+    joined = op.type("b", node), op.type("b", "holdfast cluster invite mount | ssh web1 holdfast cluster join -")
+    for output in created, *joined:
+        check("'holdfast run' has its own --ttl" in output, output)
     for host, command in ("a", "holdfast cluster create --protect"), ("b", node), ("web1", mount):
         for repeated in command, command.replace(" --protect", ""):
             check(not changes(op, host, repeated), f"repeating '{repeated}' changed {host}")

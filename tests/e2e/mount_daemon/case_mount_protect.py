@@ -30,7 +30,8 @@ def old_session_is_reported(t: Test, host: Host, cluster: Cluster) -> None:
 
 def long_session_reports_jeopardy_early(t: Test, host: Host, cluster: Cluster) -> None:
     mount = cluster.mount("new", options="protect,session_ttl=1h,timeout=60s")
-    check_reports(t, host, mount, "stops its jobs after 3600s without the cluster (SIGTERM; SIGKILL 5s later)", False)
+    check_reports(t, host, mount, "stops its jobs after 3600s without the cluster (SIGTERM; SIGKILL 5s later); "
+                  "'holdfast run' has its own --ttl", False)
     cluster.nodes[1].kill()
     wait_for("jeopardy", 60, lambda: "in jeopardy" in mount.process.text())
     cluster.nodes[1].start()

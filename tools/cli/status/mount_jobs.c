@@ -50,8 +50,9 @@ char *mount_jobs_describe(const struct mount_jobs *j, const char *dir)
         (void)snprintf(kill, sizeof kill, "SIGKILL %.10gs later", seconds(j->grace_ms));
     bool is_frozen = strcmp(j->lost, "freeze") == 0;
     bool is_final = strcmp(j->lost, "KILL") == 0 || (is_frozen && j->configured_grace_ms == 0);
-    return xasprintf("%s stops its jobs after %.10gs without the cluster (SIG%s%s%s)", dir,
-                     seconds(j->ttl_ms), is_frozen ? "STOP" : j->lost, is_final ? "" : "; ",
+    return xasprintf("%s stops its jobs after %.10gs without the cluster (SIG%s%s%s); "
+                     "'holdfast run' has its own --ttl",
+                     dir, seconds(j->ttl_ms), is_frozen ? "STOP" : j->lost, is_final ? "" : "; ",
                      is_final ? "" : kill);
 }
 

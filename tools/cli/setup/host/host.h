@@ -221,6 +221,9 @@ int host_mount(const char *source, bool adds_protect);
 /* Return true if the mount's line in /etc/fstab, or else its configuration, has `protect`. */
 bool host_mount_has_protect(void);
 
+/* Print whether and when the mount stops its jobs in an outage. */
+void host_mount_print_protection(void);
+
 bool host_is_mounted(void);
 
 /* Unmount /locks and stop its service.  Fail without a change if the mount holds locks or is busy.

@@ -175,11 +175,7 @@ int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n
         (void)printf("The cluster is running, with this host as node %" PRIu64 ".%s\n", node.id,
                      mounted == EXIT_DONE ? "  Its locks are in " HOST_MOUNT_POINT "." : "");
     if (!cli->json && !was_complete)
-        (void)puts(
-            host_mount_has_protect()
-                ? "By default, 'protect' stops a job after about 45 s without the cluster, and its "
-                  "locks move after 50 s."
-                : "By default, a partitioned host's jobs keep running; --protect stops them.");
+        host_mount_print_protection();
     if (!was_complete)
         RETURN_IF_FAILED(invite(cli, opt, &node, invitations));
     else if (!cli->json)

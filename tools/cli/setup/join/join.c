@@ -513,6 +513,8 @@ static int join_as_mount(struct join *j, bool has_joined)
         host_set_result(json_pack("{s:s}", "mount", HOST_MOUNT_POINT));
     else
         (void)printf("The locks are in " HOST_MOUNT_POINT ".\n");
+    if (!j->cli->json && host_mount_has_protect())
+        host_mount_print_protection();
     return EXIT_DONE;
 }
 

@@ -226,6 +226,8 @@ static int start_services(struct cli *cli,
     RETURN_IF_FAILED(host_mount(node->clients, opt->protect));
     if (!cli->json)
         print_node(node, votes);
+    if (!cli->json && host_mount_has_protect())
+        host_mount_print_protection();
     if (cli->json)
         host_set_result(json_pack("{s:I, s:b, s:s}", "id", (json_int_t)node->id, "voter",
                                   (int)votes, "mount", HOST_MOUNT_POINT));
