@@ -3,6 +3,7 @@
 A client may send many requests without waiting, so each row sends a burst.
 """
 import contextlib
+import json
 import socket
 import struct
 from collections.abc import Callable, Iterator
@@ -121,6 +122,18 @@ def recent_events(client: Client) -> Iterator[int]:
         yield wire.one(hold_all(c, paths)[0], 10)
 
 
+@shared
+def many_users(client: Client) -> Iterator[None]:
+    """Add as many users as the cluster allows, with paths of nearly 2 KiB.  They stay for the remaining rows."""
+    requests = (json.dumps({"action": "add", "name": f"user/u{i}", "key": f"{i:064}",
+                            "paths": [f"{k:0120}" for k in range(16)]}) for i in range(client.site.scale.of(1000)))
+    bodies = [pack("Admin", what=numbers("Admin")["IDENTITIES"], request=text) for text in requests]
+    with client.site.leader.connect() as connection:
+        for frame in pipeline(connection, numbers("ClientFrame")["admin"], bodies, 1):
+            lib.equal(failure(frame), "", "the failure of a user's addition")
+    yield
+
+
 def reconnect(client: Client) -> Iterator[Call]:
     def connect() -> None:
         for _ in range(client.site.scale.of(100)):
@@ -178,6 +191,7 @@ ROWS = [
     read("of past holds, 1025 groups", "HISTORY", 2, path=PAST, credentials=GROUPS),
     read("beyond 1025 groups", "HISTORY", 2, fails="BAD_REQUEST", credentials=GROUPS + bytes(4)),
     read("summary", "HISTORY", 1, summary=True),
+    read("of 1000 users", "USERS", 1, many_users),
     burst("subscribe to 256 prefixes", "", "subscribe", pack("Subscribe", prefixes=PREFIXES[:256]), 8),
     burst("subscribe to 257 prefixes", "", "subscribe", pack("Subscribe", prefixes=PREFIXES), 8, "BAD_REQUEST"),
     burst("subscribe and replay no event of 60,000", "", "subscribe",
