@@ -3,33 +3,47 @@
 # severity: page     act now: locks cannot be acquired, or soon will not be
 #           warning  act today
 #
+# One cause gives one page.  A page therefore has no label but `cluster`, and warnings name the host or the user.
+# A rule that only reports a consequence of another alert excludes it through the ALERTS series, so Alertmanager
+# needs no inhibitions.
+#
 # Each runbook_url is a relative link into this version's manual.  If you host the manual, prepend its URL:
 #     sed -i 's,runbook_url: docs/,runbook_url: https://git.example.com/holdfast/docs/,' holdfast.rules.yml
 groups:
   - name: holdfast-cluster
     rules:
       - alert: HoldfastNoLeader
-        # A node that is down exports no state.  The "up * 0" term makes the sum 0, not empty, when all nodes are down.
-        expr: sum by (cluster) (holdfast_node_state{state="leader"} or up{job="holdfast-node"} * 0) < 1
-        for: 30s
+        # "up * 0" stands for a node that is down.  The first term finds a moment at which no node knew a leader.
+        # The second excludes elections: most nodes had no leader for 20 s, which takes two scrapes.
+        # Both look back 3 minutes, because Alertmanager drops an alert that ends within its group_wait.
+        expr: |
+          min_over_time((max by (cluster) (holdfast_node_leader_id or up{job="holdfast-node"} * 0))[3m:5s]) == 0
+          and quantile by (cluster) (0.5, max_over_time(
+            sum_over_time(((holdfast_node_leader_id or up{job="holdfast-node"} * 0) == bool 0)[25s:5s])[3m:5s])) >= 5
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.cluster }}: the cluster has no leader"
-          description: No lock can be acquired or renewed. Check that a quorum of the nodes is running and that they can reach each other.
+          summary: "{{ $labels.cluster }}: the cluster has no leader, or had none in the last 3 minutes"
+          description: Without a leader, no lock can be acquired or renewed. Check that a quorum of the nodes is running and that they can reach each other.
           runbook_url: docs/alerts.md#holdfastnoleader
 
       - alert: HoldfastNodeDown
         expr: up{job="holdfast-node"} == 0
-        for: 1m
-        labels: {severity: page}
+        for: 2m
+        labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the node is not responding"
           description: The node is down or its event loop has stalled. Check its log. To replace a corrupt node, see docs/operations/cluster.md#replace-a-node for the steps.
           runbook_url: docs/alerts.md#holdfastnodedown
 
       - alert: HoldfastNoMajoritySoon
-        expr: holdfast_node_voters_in_touch - floor(holdfast_node_voters / 2) <= 1 and holdfast_node_voters > 2
-        for: 1m
+        # A node that has just become ready restarts the wait, so the steps of a rolling upgrade do not add up.
+        # A node that has stopped because of its disk or its lock table has already caused a page.
+        expr: |
+          min by (cluster) (holdfast_node_voters_in_touch - floor(holdfast_node_voters / 2) <= 1 and holdfast_node_voters > 2)
+            unless on (cluster) (holdfast_node_ready == 1 unless holdfast_node_ready offset 30s == 1)
+            unless on (cluster) (up{job="holdfast-node"} == 0 and last_over_time(holdfast_disk_free_bytes[1h]) < 1e9)
+            unless on (cluster) ALERTS{alertname="HoldfastTablesDiffer"}
+        for: 2m
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.cluster }}: one more node failure will lose the quorum"
@@ -37,7 +51,7 @@ groups:
           runbook_url: docs/alerts.md#holdfastnomajoritysoon
 
       - alert: HoldfastNodeNotReady
-        expr: holdfast_node_ready == 0
+        expr: holdfast_node_ready == 0 unless on (cluster) ALERTS{alertname="HoldfastNoLeader"}
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -46,10 +60,10 @@ groups:
           runbook_url: docs/alerts.md#holdfastnodenotready
 
       - alert: HoldfastTablesDiffer
-        expr: increase(holdfast_node_tables_differ_total[15m]) > 0.5
+        expr: max by (cluster) (increase(holdfast_node_tables_differ_total[1h])) > 0.5
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }}: another node has a different lock table"
+          summary: "{{ $labels.cluster }}: the lock tables of the nodes differ"
           description: A node whose lock table differs from that of most other nodes stops and logs the error. See docs/operations/cluster.md#replace-a-node to replace it.
           runbook_url: docs/alerts.md#holdfasttablesdiffer
 
@@ -88,7 +102,7 @@ groups:
           runbook_url: docs/alerts.md#holdfastfollowerreverted
 
       - alert: HoldfastLeaderChanges
-        expr: max by (cluster) (increase(holdfast_node_leader_changes_total[15m])) > 3
+        expr: max by (cluster) (increase(holdfast_node_leader_changes_total[15m])) > 3.5
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.cluster }}: the leader changes frequently"
@@ -131,15 +145,15 @@ groups:
 
       - alert: HoldfastLockTableFull
         expr: |
-          holdfast_node_holds / ignoring (of) holdfast_node_limit{of="holds"} > 0.8
-            or holdfast_node_waiters / ignoring (of) holdfast_node_limit{of="waiters"} > 0.8
-            or holdfast_node_sessions / ignoring (of) holdfast_node_limit{of="sessions"} > 0.8
-            or holdfast_node_directories / ignoring (of) holdfast_node_limit{of="directories"} > 0.8
-            or holdfast_node_quota_used{of!~"file.*"} / ignoring (user) group_left holdfast_node_quota > 0.8
+          max by (cluster) (holdfast_node_holds / ignoring (of) holdfast_node_limit{of="holds"} > 0.8
+              or holdfast_node_waiters / ignoring (of) holdfast_node_limit{of="waiters"} > 0.8
+              or holdfast_node_sessions / ignoring (of) holdfast_node_limit{of="sessions"} > 0.8
+              or holdfast_node_directories / ignoring (of) holdfast_node_limit{of="directories"} > 0.8)
+            or max by (cluster, of, user) (holdfast_node_quota_used{of!~"file.*"} / ignoring (user) group_left holdfast_node_quota) > 0.8
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: usage of a lock table limit is at {{ $value | humanizePercentage }}"
+          summary: "{{ $labels.cluster }}: {{ with $labels.user }}the quota of {{ $labels.of }} for {{ . }}{{ else }}usage of a lock table limit{{ end }} is at {{ $value | humanizePercentage }}"
           description: At the limit, requests are rejected (ENOSPC, "limit"). Check for locks that are never released.
           runbook_url: docs/alerts.md#holdfastlocktablefull
 
@@ -155,15 +169,34 @@ groups:
 
       - alert: HoldfastFilesFull
         expr: |
-          holdfast_node_files / ignoring (of) holdfast_node_limit{of="files"} > 0.8
-            or holdfast_node_file_bytes / ignoring (of) holdfast_node_limit{of="file_bytes"} > 0.8
-            or holdfast_node_quota_used{of=~"file.*"} / ignoring (user) group_left holdfast_node_quota > 0.8
+          max by (cluster) (holdfast_node_files / ignoring (of) holdfast_node_limit{of="files"} > 0.8
+              or holdfast_node_file_bytes / ignoring (of) holdfast_node_limit{of="file_bytes"} > 0.8)
+            or max by (cluster, of, user) (holdfast_node_quota_used{of=~"file.*"} / ignoring (user) group_left holdfast_node_quota) > 0.8
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: usage of the small file limit is at {{ $value | humanizePercentage }}"
+          summary: "{{ $labels.cluster }}: {{ with $labels.user }}the quota of {{ $labels.of }} for {{ . }}{{ else }}usage of the small file limit{{ end }} is at {{ $value | humanizePercentage }}"
           description: At the limit, small files cannot be created or extended (ENOSPC). List them with "holdfast ls" and remove those that are not needed.
           runbook_url: docs/alerts.md#holdfastfilesfull
+
+      # The first three thresholds are those from which the programs log a user.  A large service also sends many
+      # requests and has many connections, so these count only if they have doubled since the previous day.
+      # Listings and history queries are not counted by user, so the last term names each user who could have sent most.
+      - alert: HoldfastNoisyUser
+        expr: |
+          max by (cluster, user) (holdfast_node_top_users{by="refusals"} >= 600 or holdfast_node_top_users{by="stalled"} >= 1)
+          or max by (cluster, user) (
+            (holdfast_node_top_users{by="requests"} >= 60000 or holdfast_node_top_users{by="open"} >= 1000)
+              unless holdfast_node_top_users < on (cluster, by, user) group_left
+                2 * max by (cluster, by, user) (max_over_time(holdfast_node_top_users[1d] offset 1h)))
+          or max by (cluster, user) (holdfast_node_top_users{by="requests"}) > on (cluster) group_left
+            0.5 * (60 * sum by (cluster) (rate(holdfast_node_requests_total{kind=~"list|list_prefix|history"}[2m])) >= 600)
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: a service of {{ $labels.user }} appears to loop or leak"
+          description: The user has very many requests, refusals or connections, or a client that does not read. Run holdfast status to see which.
+          runbook_url: docs/alerts.md#holdfastnoisyuser
 
       - alert: HoldfastBusy
         expr: sum by (cluster, instance) (rate(holdfast_node_request_failures_total{reason="busy"}[5m])) > 1
@@ -204,16 +237,16 @@ groups:
           runbook_url: docs/alerts.md#holdfastgatewaydown
 
       - alert: HoldfastClientCutOff
-        expr: holdfast_client_in_touch == 0
+        expr: holdfast_client_in_touch == 0 unless on (cluster) ALERTS{alertname="HoldfastNoLeader"}
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: cannot reach the leader"
-          description: A mount or gateway that cannot reach the cluster cannot acquire locks and loses those it holds. If other instances are healthy, check its network and certificate.
+          description: A mount or gateway that cannot reach the cluster cannot acquire locks and loses those it holds. Check its network and certificate.
           runbook_url: docs/alerts.md#holdfastclientcutoff
 
       - alert: HoldfastGatewayNotReady
-        expr: holdfast_gateway_ready == 0
+        expr: holdfast_gateway_ready == 0 unless on (cluster) ALERTS{alertname="HoldfastNoLeader"}
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -229,20 +262,45 @@ groups:
           description: After 24 hours without a refresh, the gateway rejects all access tokens. Check its log for errors from the key server (--jwks).
           runbook_url: docs/alerts.md#holdfastgatewaykeysold
 
+      # Nodes and mounts report the same loss with the same labels.  The last term finds an older loss on a mount that
+      # Prometheus could not scrape at that time.
       - alert: HoldfastLostHolds
-        expr: increase(holdfast_mount_lost_holds_total[10m]) > 0.5
-        labels: {severity: page}
+        expr: |
+          time() - max by (cluster, user, host, holder, reason) (
+            max_over_time(holdfast_node_lock_loss_timestamp_seconds[10m])
+              or max_over_time(holdfast_mount_lock_loss_timestamp_seconds[10m])) < 600
+          or time() - max by (cluster, user, host, holder, reason) (
+            (holdfast_mount_lock_loss_timestamp_seconds and on (cluster, instance) up{job="holdfast-mount"} offset 10m == 0)
+              unless holdfast_mount_lock_loss_timestamp_seconds <= max_over_time(holdfast_mount_lock_loss_timestamp_seconds[1d] offset 10m)
+              unless on (cluster, user, host, holder, reason) holdfast_node_lock_loss_timestamp_seconds)
+        labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: lost {{ $value | printf `%.0f` }} locks ({{ $labels.kind }}) that its processes held"
-          description: The locks were not renewed in time, the mount was partitioned, or an operator broke them. The processes were notified by ESTALE errors or as set by the lost= mount option.
+          summary: "{{ $labels.user }} lost a lock{{ with $labels.host }} on {{ . }}{{ end }} ({{ $labels.holder }}, {{ $labels.reason }})"
+          description: The holder crashed or could not renew the lock in time, or another client broke it. Run holdfast history --failed to see which lock.
           runbook_url: docs/alerts.md#holdfastlostholds
 
-      - alert: HoldfastJeopardy
-        expr: max_over_time(holdfast_mount_session_state{state=~"jeopardy|lost"}[1m]) == 1
+      # The minute leaves time for HoldfastNoLeader, which is the page for the losses of an outage.
+      - alert: HoldfastHostLostLocks
+        expr: |
+          count by (cluster) (count by (cluster, host) (ALERTS{alertname="HoldfastLostHolds", holder="mount", reason="expired"}))
+            unless on (cluster) max_over_time(ALERTS{alertname="HoldfastNoLeader"}[10m])
+        for: 1m
         labels: {severity: page}
         annotations:
-          summary: '{{ $labels.instance }}: its session is {{ if eq $labels.state "lost" }}lost{{ else }}in jeopardy{{ end }}'
-          description: The mount cannot reach the cluster, and will lose or has lost the locks of its session.
+          summary: "{{ $labels.cluster }}: the mounts of {{ $value }} host(s) lost their locks"
+          description: A host is down or cannot reach the cluster. The HoldfastLostHolds warnings name the hosts and their users.
+          runbook_url: docs/alerts.md#holdfasthostlostlocks
+
+      - alert: HoldfastJeopardy
+        expr: |
+          max without (state) (max_over_time(holdfast_mount_session_state{state=~"jeopardy|lost"}[2m])) == 1
+            and on (cluster, instance) max_over_time(holdfast_mount_holds{kind!="lease"}[3m]) > 0
+            unless on (cluster) ALERTS{alertname="HoldfastNoLeader"}
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: its session was in jeopardy while it held locks"
+          description: The mount could not reach the cluster, and came close to losing the locks of its session or has lost them.
           runbook_url: docs/alerts.md#holdfastjeopardy
 
       - alert: HoldfastRateLimited
@@ -270,6 +328,7 @@ groups:
         expr: |
           sum by (cluster, instance) (rate(holdfast_gateway_requests_total{status=~"5.."}[5m]))
             / sum by (cluster, instance) (rate(holdfast_gateway_requests_total[5m])) > 0.05
+            unless on (cluster) ALERTS{alertname="HoldfastNoLeader"}
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -341,20 +400,24 @@ groups:
           runbook_url: docs/alerts.md#holdfastcertificateends
 
       - alert: HoldfastCertificateEndsNow
-        expr: holdfast_certificate_expiry_timestamp_seconds - time() < 2 * 86400
+        expr: min by (cluster) (holdfast_certificate_expiry_timestamp_seconds) - time() < 2 * 86400
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }}: its certificate ({{ $labels.certificate }}) {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
-          description: '{{ if eq $labels.certificate "ca" }}Replace the CA. New connections fail once it expires.{{ else if eq $labels.certificate "crl" }}Install a new CRL. New connections fail once it expires.{{ else }}Install a new certificate and send SIGHUP. Connections with an expired certificate are rejected.{{ end }}'
+          summary: "{{ $labels.cluster }}: a certificate {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
+          description: The HoldfastCertificateEnds warnings name the hosts, their certificates and the remedy.
           runbook_url: docs/alerts.md#holdfastcertificateends
 
+      # A node that has stopped keeps its last value for an hour, so that its exit does not end the alert.
       - alert: HoldfastDiskFull
-        expr: holdfast_disk_free_bytes / holdfast_disk_size_bytes < 0.1 or holdfast_disk_free_bytes < 1e9
+        expr: |
+          count by (cluster) (
+            (last_over_time(holdfast_disk_free_bytes[1h]) / last_over_time(holdfast_disk_size_bytes[1h]) < 0.1
+              or last_over_time(holdfast_disk_free_bytes[1h]) < 1e9) and on (cluster, instance) up)
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }}: the data disk is almost full"
-          description: A node stops when its data disk is full. Free space on the disk or enlarge it.
+          summary: "{{ $labels.cluster }}: the data disk is almost full on {{ $value }} node(s)"
+          description: A node stops when its data disk is full. Run holdfast status --check to see the nodes, and free space on their disks or enlarge them.
           runbook_url: docs/alerts.md#holdfastdiskfull
 
       - alert: HoldfastDescriptors

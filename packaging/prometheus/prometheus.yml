@@ -1,22 +1,30 @@
-# An example of how to scrape a Holdfast cluster.  The alert rules and the dashboard want these names
-# of jobs, and a label `cluster` on every target.  The options are those for a Prometheus on another machine.
+# An example configuration for a Prometheus on another host.  The alert rules and the dashboard need these job names,
+# and the label `cluster` on every target.
 global:
-  scrape_interval: 15s
+  scrape_interval: 15s # With a longer interval, HoldfastNoLeader cannot tell a short outage from an election.
   evaluation_interval: 15s
 
 rule_files:
   - holdfast.rules.yml
 
+alerting:
+  alertmanagers:
+    - static_configs:
+        - targets: ["localhost:9093"]
+
 scrape_configs:
-  - job_name: holdfast-node # holdfastd --http HOST:7200 --http-insecure
+  - job_name: holdfast-node # In node.conf: "http HOST:7200" and "http-insecure".
     static_configs:
       - targets: ["a:7200", "b:7200", "c:7200"]
         labels: {cluster: main}
-  - job_name: holdfast-mount # mount.holdfast -o http=HOST:7201,http_insecure
+  - job_name: holdfast-mount # In mounts/locks.conf: "http HOST:7201" and "http_insecure".
     static_configs:
       - targets: ["web1:7201", "web2:7201"]
         labels: {cluster: main}
-  - job_name: holdfast-gateway # Its own port.  With --tls-cert add here: scheme: https
+  - job_name: holdfast-gateway # Use a name that was given to "holdfast cluster invite gateway --name".
+    scheme: https
+    tls_config:
+      ca_file: holdfast-ca.crt # A copy of the gateway's /etc/holdfast/tls-gateway/ca.crt, next to this file.
     static_configs:
-      - targets: ["web1:8080"]
+      - targets: ["web1:8443"]
         labels: {cluster: main}

@@ -8,6 +8,7 @@ spec:
     matchLabels: {app.kubernetes.io/name: holdfast}
   podMetricsEndpoints:
   - port: http
+    interval: 15s
     relabelings:
     - {targetLabel: job, replacement: holdfast-node}
     - {targetLabel: cluster, replacement: main} # Another name where one Prometheus watches several.
@@ -22,6 +23,7 @@ spec:
     matchLabels: {app.kubernetes.io/name: holdfast-mount}
   podMetricsEndpoints:
   - port: http
+    interval: 15s
     relabelings:
     - {targetLabel: job, replacement: holdfast-mount}
     - {targetLabel: cluster, replacement: main}
@@ -37,6 +39,7 @@ spec:
   podTargetLabels: [track] # So that a canary can be compared with the others.
   podMetricsEndpoints:
   - port: https
+    interval: 15s
     scheme: https
     tlsConfig:
       ca: {secret: {name: holdfast-gateway, key: ca.crt}}

@@ -5,55 +5,46 @@ rule_files:
 evaluation_interval: 15s
 
 tests:
-  - name: a leader, then none
+  - name: an election that every scrape sees is no outage
     interval: 15s
     input_series:
-      - {series: 'holdfast_node_state{cluster="main",instance="a",state="leader"}', values: "1x8 0x20"}
-      - {series: 'holdfast_node_state{cluster="main",instance="b",state="leader"}', values: "0x28"}
-      - {series: 'holdfast_node_state{cluster="other",instance="x",state="leader"}', values: "1x28"}
-    alert_rule_test:
-      - {eval_time: 2m, alertname: HoldfastNoLeader}
-      - {eval_time: 2m30s, alertname: HoldfastNoLeader} # Not yet for 30 s.
-      - eval_time: 3m
-        alertname: HoldfastNoLeader
-        exp_alerts:
-          - exp_labels: {severity: page, cluster: main}
-            exp_annotations:
-              summary: "main: the cluster has no leader"
-              description: No lock can be acquired or renewed. Check that a quorum of the nodes is running and that they can reach each other.
-              runbook_url: docs/alerts.md#holdfastnoleader
+      - {series: 'up{cluster="main",instance="a",job="holdfast-node"}', values: "1x8 0x20"}
+      - {series: 'holdfast_node_leader_id{cluster="main",instance="a",job="holdfast-node"}', values: "1x8 stale"}
+      - {series: 'holdfast_node_leader_id{cluster="main",instance="b",job="holdfast-node"}', values: "1x8 0 2x19"}
+      - {series: 'holdfast_node_leader_id{cluster="main",instance="c",job="holdfast-node"}', values: "1x8 0 2x19"}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing", severity="page"})
+        eval_time: 2m30s
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing", severity="page"})
+        eval_time: 3m
+        exp_samples: []
 
-  - name: an election between two scrapes is no outage
+  - name: an outage pages once while one node after another exits, and ends after it
     interval: 15s
     input_series:
-      - {series: 'holdfast_node_state{cluster="main",instance="a",state="leader"}', values: "1 1 0 0x10"}
-      - {series: 'holdfast_node_state{cluster="main",instance="b",state="leader"}', values: "0 0 0 1x10"}
-    alert_rule_test:
-      - {eval_time: 30s, alertname: HoldfastNoLeader}
-      - {eval_time: 1m15s, alertname: HoldfastNoLeader}
-
-  - name: one node after the other goes, until none answers
-    interval: 15s
-    input_series:
-      - {series: 'holdfast_node_state{cluster="main",instance="a",job="holdfast-node",state="leader"}', values: "1x4 stale"}
-      - {series: 'holdfast_node_state{cluster="main",instance="b",job="holdfast-node",state="leader"}', values: "0x12 stale"}
-      - {series: 'up{cluster="main",instance="a",job="holdfast-node"}', values: "1x4 0x35"}
-      - {series: 'up{cluster="main",instance="b",job="holdfast-node"}', values: "1x12 0x27"}
-    alert_rule_test:
-      - {eval_time: 1m, alertname: HoldfastNoLeader}
-      - eval_time: 9m # It does not end with the last node.
-        alertname: HoldfastNoLeader
-        exp_alerts:
-          - exp_labels: {severity: page, cluster: main}
-            exp_annotations:
-              summary: "main: the cluster has no leader"
-              description: No lock can be acquired or renewed. Check that a quorum of the nodes is running and that they can reach each other.
-              runbook_url: docs/alerts.md#holdfastnoleader
+      - {series: 'up{cluster="main",instance="a",job="holdfast-node"}', values: "1x4 0x35 1x30"}
+      - {series: 'up{cluster="main",instance="b",job="holdfast-node"}', values: "1x12 0x27 1x30"}
+      - {series: 'holdfast_node_leader_id{cluster="main",instance="a",job="holdfast-node"}', values: "1x4 stale _x35 1x30"}
+      - {series: 'holdfast_node_leader_id{cluster="main",instance="b",job="holdfast-node"}', values: "1x4 0x7 stale _x27 1x30"}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing", severity="page"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing", severity="page"})
+        eval_time: 2m
+        exp_samples: [{labels: '{alertname="HoldfastNoLeader"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing", severity="page"})
+        eval_time: 9m
+        exp_samples: [{labels: '{alertname="HoldfastNoLeader"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing", severity="page"})
+        eval_time: 14m
+        exp_samples: []
 
   - name: a node down; the majority is at its edge
     interval: 15s
     input_series:
-      - {series: 'up{cluster="main",instance="c",job="holdfast-node"}', values: "1x4 0x10"}
+      - {series: 'up{cluster="main",instance="c",job="holdfast-node"}', values: "1x4 0x12"}
       - {series: 'up{cluster="main",instance="c",job="something-else"}', values: "0x14"}
       - {series: 'holdfast_node_voters{cluster="main",instance="a"}', values: "3x14"}
       - {series: 'holdfast_node_voters_in_touch{cluster="main",instance="a"}', values: "3x4 2x10"}
@@ -65,18 +56,18 @@ tests:
     alert_rule_test:
       - {eval_time: 1m45s, alertname: HoldfastNodeDown}
       - {eval_time: 1m, alertname: HoldfastNoMajoritySoon}
-      - eval_time: 2m30s
+      - eval_time: 3m30s
         alertname: HoldfastNodeDown
         exp_alerts:
-          - exp_labels: {severity: page, cluster: main, instance: c, job: holdfast-node}
+          - exp_labels: {severity: warning, cluster: main, instance: c, job: holdfast-node}
             exp_annotations:
               summary: "c: the node is not responding"
               description: The node is down or its event loop has stalled. Check its log. To replace a corrupt node, see docs/operations/cluster.md#replace-a-node for the steps.
               runbook_url: docs/alerts.md#holdfastnodedown
-      - eval_time: 2m30s
+      - eval_time: 3m30s
         alertname: HoldfastNoMajoritySoon
         exp_alerts:
-          - exp_labels: {severity: page, cluster: main, instance: a}
+          - exp_labels: {severity: page, cluster: main}
             exp_annotations:
               summary: "main: one more node failure will lose the quorum"
               description: A voting node is down or partitioned. Repair or replace it.
@@ -135,56 +126,79 @@ tests:
               description: The Raft log grows until a snapshot succeeds. Check the node's log for the cause, which is often a full disk.
               runbook_url: docs/alerts.md#holdfastsnapshotsfail
 
-  - name: a mount in jeopardy loses two locks
-    interval: 15s
+  - name: a full disk pages once, also after it has stopped the node
+    interval: 1m
     input_series:
-      - {series: 'holdfast_mount_session_state{cluster="main",instance="w",state="open"}', values: "1x8 0 0 1x20"}
-      - {series: 'holdfast_mount_session_state{cluster="main",instance="w",state="jeopardy"}', values: "0x8 1 0 0x20"}
-      - {series: 'holdfast_mount_session_state{cluster="main",instance="w",state="lost"}', values: "0x8 0 1 0x20"}
-      - {series: 'holdfast_mount_lost_holds_total{cluster="main",instance="w",kind="flock"}', values: "0x9 2x20"}
-      - {series: 'holdfast_mount_lost_holds_total{cluster="main",instance="w",kind="lease"}', values: "0x30"}
-    alert_rule_test:
-      - {eval_time: 2m, alertname: HoldfastJeopardy}
-      - eval_time: 2m15s
-        alertname: HoldfastJeopardy
-        exp_alerts:
-          - exp_labels: {severity: page, cluster: main, instance: w, state: jeopardy}
-            exp_annotations:
-              summary: "w: its session is in jeopardy"
-              description: The mount cannot reach the cluster, and will lose or has lost the locks of its session.
-              runbook_url: docs/alerts.md#holdfastjeopardy
-      - eval_time: 3m30s
-        alertname: HoldfastJeopardy
-        exp_alerts:
-          - exp_labels: {severity: page, cluster: main, instance: w, state: lost}
-            exp_annotations:
-              summary: "w: its session is lost"
-              description: The mount cannot reach the cluster, and will lose or has lost the locks of its session.
-              runbook_url: docs/alerts.md#holdfastjeopardy
-      - {eval_time: 4m, alertname: HoldfastJeopardy}
-      - {eval_time: 2m15s, alertname: HoldfastLostHolds}
-      - eval_time: 3m
-        alertname: HoldfastLostHolds
-        exp_alerts:
-          - exp_labels: {severity: page, cluster: main, instance: w, kind: flock}
-            exp_annotations:
-              summary: "w: lost 2 locks (flock) that its processes held"
-              description: The locks were not renewed in time, the mount was partitioned, or an operator broke them. The processes were notified by ESTALE errors or as set by the lost= mount option.
-              runbook_url: docs/alerts.md#holdfastlostholds
+      - {series: 'up{cluster="main",instance="a",job="holdfast-node"}', values: "1x9 0x30"}
+      - {series: 'holdfast_disk_free_bytes{cluster="main",instance="a",job="holdfast-node"}', values: "5e8x9 stale"}
+      - {series: 'holdfast_disk_size_bytes{cluster="main",instance="a",job="holdfast-node"}', values: "1e11x9 stale"}
+      - {series: 'holdfast_node_leader_id{cluster="main",instance="b",job="holdfast-node"}', values: "2x40"}
+      - {series: 'holdfast_node_voters{cluster="main",instance="b",job="holdfast-node"}', values: "3x40"}
+      - {series: 'holdfast_node_voters_in_touch{cluster="main",instance="b",job="holdfast-node"}', values: "3x9 2x30"}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing", severity="page"})
+        eval_time: 8m
+        exp_samples: [{labels: '{alertname="HoldfastDiskFull"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing", severity="page"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="HoldfastDiskFull"}', value: 1}]
 
-  - name: what Prometheus extrapolates is told in whole numbers
-    interval: 17s
+  - name: two hosts that lose their locks page once
+    interval: 1m
     input_series:
-      - {series: 'holdfast_mount_lost_holds_total{cluster="main",instance="w",kind="flock"}', values: "0x50 2x20"}
-    alert_rule_test:
-      - eval_time: 16m
-        alertname: HoldfastLostHolds
-        exp_alerts:
-          - exp_labels: {severity: page, cluster: main, instance: w, kind: flock}
-            exp_annotations:
-              summary: "w: lost 2 locks (flock) that its processes held"
-              description: The locks were not renewed in time, the mount was partitioned, or an operator broke them. The processes were notified by ESTALE errors or as set by the lost= mount option.
-              runbook_url: docs/alerts.md#holdfastlostholds
+      - {series: 'holdfast_mount_lock_loss_timestamp_seconds{cluster="main",instance="v",job="holdfast-mount",user="v:1",host="v",holder="mount",reason="expired"}', values: "_x5 300x20"}
+      - {series: 'holdfast_mount_lock_loss_timestamp_seconds{cluster="main",instance="w",job="holdfast-mount",user="w:1",host="w",holder="mount",reason="expired"}', values: "_x6 360x20"}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing", severity="page"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing", severity="page"})
+        eval_time: 8m
+        exp_samples: [{labels: '{alertname="HoldfastHostLostLocks"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing", severity="page"})
+        eval_time: 17m
+        exp_samples: []
+
+  - name: a broken lock does not page
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_mount_lock_loss_timestamp_seconds{cluster="main",instance="w",job="holdfast-mount",user="w:1",host="w",holder="mount",reason="broken"}', values: "_x5 300x20"}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing", severity="page"})
+        eval_time: 8m
+        exp_samples: []
+
+  - name: a loss is reported after a long partition from Prometheus, but only once
+    interval: 1m
+    input_series:
+      - {series: 'up{cluster="main",instance="w",job="holdfast-mount"}', values: "1x4 0x29 1x14 0x4 1x20"}
+      - {series: 'holdfast_mount_lock_loss_timestamp_seconds{cluster="main",instance="w",job="holdfast-mount",user="w:1",host="w",holder="mount",reason="expired"}', values: "_x35 345x14 stale _x4 345x20"}
+    promql_expr_test:
+      - expr: count by (user) (ALERTS{alertstate="firing", alertname="HoldfastLostHolds"})
+        eval_time: 34m
+        exp_samples: []
+      - expr: count by (user) (ALERTS{alertstate="firing", alertname="HoldfastLostHolds"})
+        eval_time: 36m
+        exp_samples: [{labels: '{user="w:1"}', value: 1}]
+      - expr: count by (user) (ALERTS{alertstate="firing", alertname="HoldfastLostHolds"})
+        eval_time: 46m
+        exp_samples: []
+      - expr: count by (user) (ALERTS{alertstate="firing", alertname="HoldfastLostHolds"})
+        eval_time: 62m
+        exp_samples: []
+
+  - name: a large service is noisy only if its load has doubled
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_node_top_users{cluster="main",instance="a",job="holdfast-node",by="requests",user="steady"}', values: "70000x130"}
+      - {series: 'holdfast_node_top_users{cluster="main",instance="a",job="holdfast-node",by="requests",user="looping"}', values: "40000x110 90000x20"}
+    promql_expr_test:
+      - expr: count by (user) (ALERTS{alertstate="firing", alertname="HoldfastNoisyUser"})
+        eval_time: 100m
+        exp_samples: []
+      - expr: count by (user) (ALERTS{alertstate="firing", alertname="HoldfastNoisyUser"})
+        eval_time: 120m
+        exp_samples: [{labels: '{user="looping"}', value: 1}]
 
   - name: certificates end (the clock begins at 0)
     interval: 5m
@@ -218,24 +232,25 @@ tests:
       - eval_time: 2h
         alertname: HoldfastCertificateEndsNow
         exp_alerts:
-          - exp_labels: {severity: page, certificate: https, cluster: main, instance: g}
+          - exp_labels: {severity: page, cluster: main}
             exp_annotations:
-              summary: "g: its certificate (https) expires in 1d 23h 0m 0s"
-              description: Install a new certificate and send SIGHUP. Connections with an expired certificate are rejected.
+              summary: "main: a certificate expires in 1d 23h 0m 0s"
+              description: The HoldfastCertificateEnds warnings name the hosts, their certificates and the remedy.
               runbook_url: docs/alerts.md#holdfastcertificateends
 
-  - name: a certificate has ended
+  - name: expired certificates on two hosts page once
     interval: 5m
     input_series:
+      - {series: 'holdfast_certificate_expiry_timestamp_seconds{certificate="ca",cluster="main",instance="b"}', values: "3600x30"}
       - {series: 'holdfast_certificate_expiry_timestamp_seconds{certificate="cluster",cluster="main",instance="a"}', values: "3600x30"}
     alert_rule_test:
       - eval_time: 2h
         alertname: HoldfastCertificateEndsNow
         exp_alerts:
-          - exp_labels: {severity: page, certificate: cluster, cluster: main, instance: a}
+          - exp_labels: {severity: page, cluster: main}
             exp_annotations:
-              summary: "a: its certificate (cluster) has expired"
-              description: Install a new certificate and send SIGHUP. Connections with an expired certificate are rejected.
+              summary: "main: a certificate has expired"
+              description: The HoldfastCertificateEnds warnings name the hosts, their certificates and the remedy.
               runbook_url: docs/alerts.md#holdfastcertificateends
 
   - name: an expired CA and an expired CRL have their own remedies
@@ -245,14 +260,14 @@ tests:
       - {series: 'holdfast_certificate_expiry_timestamp_seconds{certificate="crl",cluster="main",instance="a"}', values: "3600x30"}
     alert_rule_test:
       - eval_time: 2h
-        alertname: HoldfastCertificateEndsNow
+        alertname: HoldfastCertificateEnds
         exp_alerts:
-          - exp_labels: {severity: page, certificate: ca, cluster: main, instance: a}
+          - exp_labels: {severity: warning, certificate: ca, cluster: main, instance: a}
             exp_annotations:
               summary: "a: its certificate (ca) has expired"
               description: Replace the CA. New connections fail once it expires.
               runbook_url: docs/alerts.md#holdfastcertificateends
-          - exp_labels: {severity: page, certificate: crl, cluster: main, instance: a}
+          - exp_labels: {severity: warning, certificate: crl, cluster: main, instance: a}
             exp_annotations:
               summary: "a: its certificate (crl) has expired"
               description: Install a new CRL. New connections fail once it expires.
@@ -263,6 +278,8 @@ tests:
     input_series:
       - {series: 'holdfast_disk_free_bytes{cluster="main",instance="a"}', values: "5e10x9 5e9x20"}
       - {series: 'holdfast_disk_size_bytes{cluster="main",instance="a"}', values: "1e11x30"}
+      - {series: 'up{cluster="main",instance="a"}', values: "1x30"}
+      - {series: 'up{cluster="main",instance="b"}', values: "1x30"}
       - {series: 'holdfast_disk_free_bytes{cluster="main",instance="b"}', values: "5e8x30"} # Half of it, and yet too little.
       - {series: 'holdfast_disk_size_bytes{cluster="main",instance="b"}', values: "1e9x30"}
       - {series: 'holdfast_node_holds{cluster="main",instance="a"}', values: "700x9 900x20"}
@@ -278,20 +295,18 @@ tests:
       - eval_time: 9m
         alertname: HoldfastDiskFull
         exp_alerts:
-          - exp_labels: {severity: page, cluster: main, instance: b}
-            exp_annotations: {summary: "b: the data disk is almost full", description: A node stops when its data disk is full. Free space on the disk or enlarge it., runbook_url: docs/alerts.md#holdfastdiskfull}
+          - exp_labels: {severity: page, cluster: main}
+            exp_annotations: {summary: "main: the data disk is almost full on 1 node(s)", description: "A node stops when its data disk is full. Run holdfast status --check to see the nodes, and free space on their disks or enlarge them.", runbook_url: docs/alerts.md#holdfastdiskfull}
       - eval_time: 16m
         alertname: HoldfastDiskFull
         exp_alerts:
-          - exp_labels: {severity: page, cluster: main, instance: a}
-            exp_annotations: {summary: "a: the data disk is almost full", description: A node stops when its data disk is full. Free space on the disk or enlarge it., runbook_url: docs/alerts.md#holdfastdiskfull}
-          - exp_labels: {severity: page, cluster: main, instance: b}
-            exp_annotations: {summary: "b: the data disk is almost full", description: A node stops when its data disk is full. Free space on the disk or enlarge it., runbook_url: docs/alerts.md#holdfastdiskfull}
+          - exp_labels: {severity: page, cluster: main}
+            exp_annotations: {summary: "main: the data disk is almost full on 2 node(s)", description: "A node stops when its data disk is full. Run holdfast status --check to see the nodes, and free space on their disks or enlarge them.", runbook_url: docs/alerts.md#holdfastdiskfull}
       - {eval_time: 8m, alertname: HoldfastLockTableFull}
       - eval_time: 12m
         alertname: HoldfastLockTableFull
         exp_alerts:
-          - exp_labels: {severity: warning, cluster: main, instance: a}
+          - exp_labels: {severity: warning, cluster: main}
             exp_annotations:
               summary: "main: usage of a lock table limit is at 90%"
               description: At the limit, requests are rejected (ENOSPC, "limit"). Check for locks that are never released.
@@ -309,7 +324,7 @@ tests:
       - eval_time: 12m
         alertname: HoldfastFilesFull
         exp_alerts:
-          - exp_labels: {severity: warning, cluster: main, instance: a}
+          - exp_labels: {severity: warning, cluster: main}
             exp_annotations:
               summary: "main: usage of the small file limit is at 95%"
               description: At the limit, small files cannot be created or extended (ENOSPC). List them with "holdfast ls" and remove those that are not needed.
@@ -411,12 +426,12 @@ tests:
       - eval_time: 10m
         alertname: HoldfastTablesDiffer
         exp_alerts:
-          - exp_labels: {severity: page, cluster: main, instance: a, job: holdfast-node}
+          - exp_labels: {severity: page, cluster: main}
             exp_annotations:
-              summary: "a: another node has a different lock table"
+              summary: "main: the lock tables of the nodes differ"
               description: A node whose lock table differs from that of most other nodes stops and logs the error. See docs/operations/cluster.md#replace-a-node to replace it.
               runbook_url: docs/alerts.md#holdfasttablesdiffer
-      - {eval_time: 25m, alertname: HoldfastTablesDiffer}
+      - {eval_time: 70m, alertname: HoldfastTablesDiffer}
 
   - name: keys for access tokens that can't be refreshed
     interval: 1m

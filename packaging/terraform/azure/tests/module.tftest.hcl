@@ -116,7 +116,7 @@ run "alerts" {
     error_message = "An alert has no duration that Azure knows, no link or nobody who is told."
   }
   assert {
-    condition     = { for rule in azurerm_monitor_alert_prometheus_rule_group.holdfast["holdfast-cluster"].rule : rule.alert => "${rule.for}, ${rule.severity}" if contains(["HoldfastNoLeader", "HoldfastVersionsDiffer"], rule.alert) } == { HoldfastNoLeader = "PT1M, 1", HoldfastVersionsDiffer = "P1D, 3" }
+    condition     = { for rule in azurerm_monitor_alert_prometheus_rule_group.holdfast["holdfast-cluster"].rule : rule.alert => "${rule.for}, ${rule.severity}" if contains(["HoldfastNoMajoritySoon", "HoldfastVersionsDiffer"], rule.alert) } == { HoldfastNoMajoritySoon = "PT2M, 1", HoldfastVersionsDiffer = "P1D, 3" }
     error_message = "Durations or severities are other ones."
   }
 }
