@@ -17,7 +17,7 @@ static bool is_limited(const char *path)
     return is_number;
 }
 
-void memory_limit_warn(void)
+void memory_limit_warn(run_reporter *report)
 {
     char text[PATH_MAX] = "\n", path[PATH_MAX + 32];
     (void)proc_read(0, "cgroup", text + 1, sizeof text - 1);
@@ -30,9 +30,9 @@ void memory_limit_warn(void)
         *end = '\0';
         (void)snprintf(path, sizeof path, "/sys/fs/cgroup%s/memory.high", group);
         if (strcmp(group, "/") != 0 && is_limited(path)) {
-            cli_report("warning: above the limit in %s, the job can outlive its locks; "
-                       "use MemoryMax= instead of MemoryHigh=",
-                       path);
+            report("warning: above the limit in %s, the job can outlive its locks; "
+                   "use MemoryMax= instead of MemoryHigh=",
+                   path);
             return;
         }
     }

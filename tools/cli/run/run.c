@@ -345,6 +345,15 @@ static void on_late(uv_timer_t *timer)
     r->gave_up = true;
 }
 
+static void warn_about_host(const struct run *r, run_reporter *report)
+{
+    if (!descendants_are_visible())
+        report("warning: /proc is missing or shows another PID namespace, so the descendants of %s "
+               "would continue after a lost lock; mount /proc, as with 'unshare --mount-proc'",
+               r->command[0]);
+    memory_limit_warn(report);
+}
+
 /* Run the command and wait for it and its descendants.  @ret_ran: true if exec succeeded. */
 static int run_it(struct run *r, bool *ret_ran)
 {
@@ -362,6 +371,8 @@ static int run_it(struct run *r, bool *ret_ran)
     if (r->opt->at_most_ms != 0)
         boot_timer_set(client_timers(cli->client), &r->limit,
                        start_ns + r->opt->at_most_ms * NS_PER_MS);
+    if (r->opt->quiet) /* Only now, because cron would mail the warnings of a skipped run. */
+        warn_about_host(r, run_report);
     if (r->needs_check)
         on_gap(r);
     while (!r->child.ended && !r->gave_up)
@@ -388,12 +399,8 @@ static int run_it(struct run *r, bool *ret_ran)
 static int hold_and_run_it(struct run *r)
 {
     bool ran;
-    if (!descendants_are_visible())
-        cli_report(
-            "warning: /proc is missing or shows another PID namespace, so the descendants of %s "
-            "would continue after a lost lock; mount /proc, as with 'unshare --mount-proc'",
-            r->command[0]);
-    memory_limit_warn();
+    if (!r->opt->quiet)
+        warn_about_host(r, cli_report);
     service_begin_wait(&r->service);
     int code = cli_connect(r->cli, true);
     if (code == EXIT_DONE)

@@ -485,7 +485,10 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
 
 /* ---- memory_limit.c ---- */
 
+/* cli_report() or run_report(). */
+typedef void run_reporter(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
 /* Warn if the control group of this process, or an ancestor of that group, sets memory.high. */
-void memory_limit_warn(void);
+void memory_limit_warn(run_reporter *report);
 
 #endif
