@@ -56,6 +56,10 @@ void outages_list(const struct history_search *s)
 {
     Hf__History *page = s->page;
     bool is_client = s->task->type == HISTORY_SEARCH;
+    /* Older rows stay in the table, because they mark the long holds that are still in the history. */
+    uint64_t now_ns = wall_clock_at(s->db, s->task->now_ns);
+    uint64_t oldest_ns = now_ns - MIN(now_ns, s->db->config.age_ms * NS_PER_MS);
+    uint64_t since_ns = MAX(s->q->since_ns, oldest_ns);
     page->has_outages = true;
     page->outages = arena_alloc(&s->task->arena, sizeof *page->outages * 3 * OUTAGES_MAX);
     sqlite3_stmt *rows =
@@ -66,8 +70,7 @@ void outages_list(const struct history_search *s)
         uint64_t duration_ns = sql_u64(rows, 2);
         uint64_t to_ns = stamp_ns != 0 ? wall_clock_at(s->db, resumed_ns) : duration_ns;
         uint64_t from_ns = to_ns - MIN(to_ns, duration_ns);
-        if (is_client &&
-            (to_ns < s->q->since_ns || (s->q->until_ns != 0 && from_ns > s->q->until_ns)))
+        if (is_client && (to_ns < since_ns || (s->q->until_ns != 0 && from_ns > s->q->until_ns)))
             continue;
         page->outages[page->n_outages++] = is_client ? from_ns : stamp_ns;
         page->outages[page->n_outages++] = is_client ? to_ns : resumed_ns;

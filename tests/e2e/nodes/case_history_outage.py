@@ -13,6 +13,7 @@ from typing import Any
 from cluster import Cluster, Test, check, equal, run_case, wait_for
 from gateway import PATIENT, Gateway
 from history_records import make_leader
+from simulated_time import DAY, Clock
 
 OUTAGE_SECONDS = 2.5
 
@@ -103,6 +104,27 @@ def outages_before_an_upgrade_are_unknown(c: Cluster, g: Gateway) -> None:
     check("outages_since" not in history(c, "--since", "1ms"), "the outages of a later period are known")
 
 
+def outages_beyond_the_history_age_are_omitted(t: Test) -> None:
+    clock = Clock(t)
+    c = t.cluster(1, options=("--history-age", "2d"))
+    node = c.nodes[1]
+    node.data += "-aged"
+    node.start(env=clock.env)
+    c.wait_files()
+    g = Gateway(c, "aged", options=PATIENT)
+    moments = []
+    for days in 1, 1.5, 1:
+        c.cli("acquire", f"aged/{len(moments)}", "--ttl", "1m", "--timeout", "60s")
+        node.process.shut_down()
+        moments.append(clock.now() + days * DAY / 2)
+        clock.skip_to(clock.now() + days * DAY)
+        node.start(env=clock.env)
+        wait_for("the new outage", 60, lambda: outages_at(c, moments[-1]))
+    equal([len(outages_at(c, moment)) for moment in moments], [0, 1, 1], "outages that ended 2.5, 1 and 0 days ago")
+    equal(history_text(c).count("Outage from"), 2, "outages in the footer")
+    equal(len(g.wait_ready().get("/history").json["outages"]), 2, "outages in the gateway's response")
+
+
 def main(t: Test) -> None:
     c = t.cluster(3).start()
     c.wait_files()
@@ -118,6 +140,7 @@ def main(t: Test) -> None:
     g = Gateway(c, "single", options=PATIENT).wait_ready()
     every_node_lists_an_outage_of_all_nodes(c, g, "stall")
     outages_before_an_upgrade_are_unknown(c, g)
+    outages_beyond_the_history_age_are_omitted(t)
 
 
 if __name__ == "__main__":

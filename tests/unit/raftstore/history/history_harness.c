@@ -65,7 +65,8 @@ void history_rig_hold(struct history_rig *rig,
     record.start_ns = rig->at.stamp_ns;
     record.end_ns = rig->at.stamp_ns += held_ns;
     record.texts[RECORD_PATH] = bytes_str(path);
-    record.texts[RECORD_OWNER] = bytes_str("web1:4711:0:8f2c6bfa01234567");
+    if (record.texts[RECORD_OWNER].size == 0)
+        record.texts[RECORD_OWNER] = bytes_str("web1:4711:0:8f2c6bfa01234567");
     record.texts[RECORD_MODES] = bytes_of(root_directory, sizeof root_directory);
     history_add(rig->history, rig->at.index, &record);
     history_advance(rig->history, rig->at);
@@ -85,6 +86,9 @@ static void on_searched(void *arg, struct history_task *task)
     result->cursor = task->page->cursor;
     result->n_records = task->page->n_records;
     result->n_names = task->page->n_totals;
+    result->n_outages = task->page->n_outages / 2;
+    for (size_t i = 0; i < task->page->n_records; i++)
+        result->n_spanning += task->page->records[i]->spans_outage;
     for (size_t i = 0; i < task->page->n_records; i++)
         result->keys[i] = task->page->records[i]->token;
     for (size_t i = 0; i < task->page->n_totals; i++)

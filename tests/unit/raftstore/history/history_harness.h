@@ -22,6 +22,8 @@ struct history_result {
     uint64_t cursor;
     uint64_t n_records;
     uint64_t n_names;
+    uint64_t n_outages;
+    uint64_t n_spanning;          /* Records that span an outage. */
     uint64_t keys[LOCK_LIST_MAX]; /* Each record's token, or each name's milliseconds waited. */
     uint64_t n_holds;             /* The sum of a summary. */
     unsigned gaps[4];             /* For each reason, a bit for each share that has a gap. */

@@ -92,6 +92,20 @@ static void test_records_expire_after_thirty_days(void **state)
     history_rig_close(&rig);
 }
 
+static void test_outage_is_listed_for_thirty_days_and_still_marks_a_longer_hold(void **state)
+{
+    (void)state;
+    history_rig_open(&rig, 256);
+    history_add_outage(rig.history, rig.at.index + 1, rig.at.stamp_ns + 60 * NS_PER_S, 5000);
+    history_rig_hold(&rig, "long", 29 * DAY_NS, released);
+    assert_int_equal(history_rig_search(&rig, "long", false).n_outages, 1);
+    history_rig_hold(&rig, "other", 2 * DAY_NS, released);
+    assert_int_equal(history_rig_search(&rig, "long", false).n_outages, 0);
+    assert_int_equal(history_rig_search(&rig, "long", true).n_outages, 0);
+    assert_int_equal(history_rig_search(&rig, "long", false).n_spanning, 1);
+    history_rig_close(&rig);
+}
+
 static void test_replayed_entries_count_once_and_skipped_ones_are_a_gap(void **state)
 {
     (void)state;
@@ -364,6 +378,7 @@ int main(void)
         cmocka_unit_test(test_hot_lock_is_counted_and_leaves_other_names_complete),
         cmocka_unit_test(test_flood_of_expiring_names_is_counted_and_jobs_are_stored),
         cmocka_unit_test(test_records_expire_after_thirty_days),
+        cmocka_unit_test(test_outage_is_listed_for_thirty_days_and_still_marks_a_longer_hold),
         cmocka_unit_test(test_replayed_entries_count_once_and_skipped_ones_are_a_gap),
         cmocka_unit_test(test_jobs_that_ran_once_do_not_displace_the_metrics_of_a_daily_job),
         cmocka_unit_test(test_monthly_job_has_an_interval_that_one_pause_does_not_raise),
