@@ -1,7 +1,8 @@
 /* Decides which holds get a record, and counts the others.
  *
  * Each share accepts a limited rate of records, which bounds the cost of a flood and keeps it from
- * affecting the other shares.  A name that is locked very often moves to a share of its own kind. */
+ * affecting the other shares.  A name that is locked very often moves to a share of its own kind.
+ * Jobs have that rate for each user. */
 #include "raftstore/history/internal.h"
 
 #include "raftstore/base/credentials.h"
@@ -37,7 +38,7 @@ static bool spend(uint64_t *spent_ns, uint64_t now_ns, uint64_t interval_ns, uns
     return true;
 }
 
-Hf__Share admit_share(struct history_rates *rates, const struct lock_record *r)
+Hf__Share admit_share(struct history_rates *rates, const struct lock_record *r, bool has_series)
 {
     bool failed = lock_hold_failed(r->ending, r->outcome);
     bool is_long = r->end_ns - r->start_ns >= (failed ? LONG_LOST_NS : LONG_NS);
@@ -50,17 +51,30 @@ Hf__Share admit_share(struct history_rates *rates, const struct lock_record *r)
     /* Names share the slots.  With two each, a quiet name rarely shares both with busy ones.  The
      * failures of a name have their own slots. */
     bool is_quiet = r->ending == LOCK_ENDING_BROKEN;
+    uint64_t *names = has_series ? rates->series : rates->names[share];
     for (int i = 0; i < 2; i++, hash /= NAME_SLOTS)
-        is_quiet |= spend(&rates->names[share][(hash + failed) % NAME_SLOTS], r->end_ns,
-                          NAME_INTERVAL_NS, NAME_BURST);
+        is_quiet |=
+            spend(&names[(hash + failed) % NAME_SLOTS], r->end_ns, NAME_INTERVAL_NS, NAME_BURST);
     return is_quiet ? share : HF__SHARE__SHARE_FREQUENT;
+}
+
+/* Users share the slots by a hash, so that one user's flood of jobs rarely affects another user. */
+static uint64_t *
+job_budget(struct history_rates *rates, const struct lock_record *r, Hf__Share share)
+{
+    struct bytes user = job_user(r);
+    unsigned hash;
+    HASH_VALUE(user.data, (unsigned)user.size, hash);
+    unsigned kind = r->ending == LOCK_ENDING_NONE ? 0 : share == HF__SHARE__SHARE_JOBS ? 1 : 2;
+    return &rates->jobs[kind][hash % USER_SLOTS];
 }
 
 bool admit_record(struct history_rates *rates, const struct lock_record *r, Hf__Share share)
 {
-    uint64_t *budget = r->ending == LOCK_ENDING_NONE     ? &rates->grants[r->job != LOCK_JOB_NONE]
-                       : r->ending == LOCK_ENDING_BROKEN ? &rates->breaks
-                                                         : &rates->shares[share];
+    uint64_t *budget = r->ending == LOCK_ENDING_BROKEN ? &rates->breaks
+                       : r->job != LOCK_JOB_NONE       ? job_budget(rates, r, share)
+                       : r->ending == LOCK_ENDING_NONE ? &rates->grants
+                                                       : &rates->shares[share];
     return spend(budget, r->end_ns, SHARE_INTERVAL_NS, SHARE_BURST);
 }
 

@@ -40,12 +40,20 @@ static const char schema[] =
     "  bytes - 100 - 2 * length(old.path) WHERE share = 0; END;"
     "PRAGMA user_version = 1;";
 
-/* These additions keep the file usable for version 0.6.0.  `stale_jobs` is described in jobs.c. */
-static const char additions[] = "INSERT OR IGNORE INTO usage VALUES (6, 0);"
-                                "CREATE TEMP TABLE stale_jobs(path PRIMARY KEY);"
-                                "CREATE TEMP TRIGGER job_removed AFTER DELETE ON jobs BEGIN"
-                                "  DELETE FROM stale_jobs WHERE path = old.path;"
-                                "  DELETE FROM holds WHERE path = old.path AND +share = 6; END;";
+/* These additions keep the file usable for version 0.6.0.  jobs.c and job_series.c describe the tables.
+ * An earlier version removes jobs without their rows in `job_series`. */
+static const char additions[] =
+    "INSERT OR IGNORE INTO usage VALUES (6, 0);"
+    "CREATE TABLE IF NOT EXISTS job_series(path PRIMARY KEY, user, first_start, tier)"
+    "  WITHOUT ROWID;"
+    "CREATE INDEX IF NOT EXISTS job_series_by_tier ON job_series(tier, user) WHERE tier > 0;"
+    "DELETE FROM job_series WHERE path NOT IN (SELECT path FROM jobs);"
+    "CREATE TEMP TABLE stale_jobs(path PRIMARY KEY);"
+    "CREATE TEMP TABLE changed_jobs(path PRIMARY KEY);"
+    "CREATE TEMP TRIGGER job_removed AFTER DELETE ON jobs BEGIN"
+    "  DELETE FROM stale_jobs WHERE path = old.path;"
+    "  DELETE FROM job_series WHERE path = old.path;"
+    "  DELETE FROM holds WHERE path = old.path AND +share = 6; END;";
 static_assert(SHARE_KEPT == 6, "statements have this number");
 
 static void check(struct history_db *d, int rc)

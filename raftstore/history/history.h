@@ -19,7 +19,7 @@
 #include <sys/queue.h>
 #include <uv.h>
 
-#define HISTORY_JOBS_MAX 1000u /* Most names that have metrics. */
+#define HISTORY_JOBS_MAX 1000u /* Most jobs that are remembered although they have no metrics. */
 
 struct history;
 
@@ -36,7 +36,8 @@ struct history_config {
     uint64_t memory_bytes; /* The node's memory, which can shorten the queue; 0 = unknown. */
 };
 
-/* The latest runs of one job.  Times are wall-clock times; 0 = never. */
+/* The latest runs of one job.  Times are wall-clock times; 0 = never.
+ * A path that starts with a slash stands for a user's failed jobs that have no metrics of their own. */
 struct history_job {
     struct bytes path;
     struct bytes label; /* From history_add_label(), so that the loop need not escape the path. */

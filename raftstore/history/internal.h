@@ -13,7 +13,8 @@
 #define SHARE_KEPT     SHARES
 #define LONG_NS        (10 * NS_PER_S) /* A hold of this duration is long. */
 #define NAME_SLOTS     4096u
-#define STATEMENTS_MAX 96u
+#define USER_SLOTS     1024u
+#define STATEMENTS_MAX 112u
 
 /* Rows of `gaps` with the reason COUNTED and the share ALL are no gaps.  They sum up abandoned waits. */
 #define IS_REAL_GAP " (reason != 1 OR share != 0)"
@@ -31,7 +32,9 @@ struct history_rates {
     uint64_t names[SHARES][NAME_SLOTS];
     uint64_t shares[SHARES];
     uint64_t breaks;
-    uint64_t grants[2]; /* Other holds, and jobs. */
+    uint64_t grants;
+    uint64_t series[NAME_SLOTS];  /* Instead of `names`, for the jobs that have metrics. */
+    uint64_t jobs[3][USER_SLOTS]; /* Each user's jobs: grants, ends, and ends of frequent names. */
 };
 
 struct history_db {
@@ -108,8 +111,8 @@ void recorder_import(struct history_db *d, struct history_task *task);
 
 /* admit.c */
 
-/* Choose the share of a hold that has ended. */
-Hf__Share admit_share(struct history_rates *rates, const struct lock_record *r);
+/* Choose the share of a hold that has ended.  @has_series: see job_series_exist(). */
+Hf__Share admit_share(struct history_rates *rates, const struct lock_record *r, bool has_series);
 /* Return true if the record may be stored now, and false in a flood. */
 bool admit_record(struct history_rates *rates, const struct lock_record *r, Hf__Share share);
 void counts_add(struct history_db *d, const struct lock_record *r, Hf__Share share);
@@ -186,10 +189,21 @@ bool jobs_keep_run(struct history_db *d, uint64_t token);
 void jobs_retire(struct history_db *d, uint64_t now_ns);
 /* Add the job's interval and alerts to the record of its latest run. */
 void jobs_describe(struct history_db *d, uint64_t now_ns, Hf__HoldRecord *m);
-/* Remove the jobs beyond HISTORY_JOBS_MAX. */
-void jobs_trim(struct history_db *d);
 /* Set the jobs of task->status. */
 void jobs_report(struct history_db *d, struct history_task *task);
+
+/* job_series.c */
+
+/* Return the login of a job, as "http/alice", or else the name of its Unix user. */
+struct bytes job_user(const struct lock_record *r);
+/* Note a run of a job that has a row in `jobs`. */
+void job_series_add(struct history_db *d, const struct lock_record *r);
+/* Return true if the record is a run of a job that has metrics. */
+bool job_series_exist(struct history_db *d, const struct lock_record *r);
+/* Give metrics to the jobs that have changed, as far as their users have room. */
+void job_series_assign(struct history_db *d);
+/* Remove the jobs without metrics beyond HISTORY_JOBS_MAX. */
+void jobs_trim(struct history_db *d);
 
 /* outages.c */
 

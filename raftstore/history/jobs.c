@@ -16,6 +16,7 @@
 #define RECENT_DAYS 22u
 #define RECENT_RUNS 32u
 #define KEPT_RUNS   256u /* The last runs of a job outlive the history's limits. */
+#define OTHERS_MAX  100u /* Most users whose jobs without metrics are reported. */
 /* A scheduled job without an interval is remembered for this long, because it may be quarterly. */
 #define UNKNOWN_NS       (100 * DAY_NS)
 #define OVERDUE_SLACK_NS (300 * NS_PER_S) /* As in the alert HoldfastJobOverdue. */
@@ -23,6 +24,7 @@
 /* What the runs of a job show, as they are read from the newest to the oldest. */
 struct job_scan {
     uint64_t success_ns, failure_ns;
+    uint64_t first_ns; /* The start of the oldest run so far. */
     uint64_t last_ns,
         previous_ns;     /* The starts of the newest and the oldest scheduled run so far. */
     uint64_t gaps_ns[2]; /* The longest two. */
@@ -74,6 +76,7 @@ void jobs_update(struct history_db *d, const struct lock_record *r)
                  " runs = max(runs, 1 + (?2 != token)), scheduled = max(scheduled, ?7)",
                  BLOB(r->texts[RECORD_PATH]), {r->token}, {is_finished ? r->token : 0},
                  {r->start_ns}, {success_ns(r)}, {failure_ns(d, r)}, {scheduled_ns});
+    job_series_add(d, r);
     d->jobs_changed = true;
 }
 
@@ -124,10 +127,18 @@ static void derive(struct history_db *d, struct bytes path)
         if (m == NULL || m->job == LOCK_JOB_NONE)
             continue;
         struct lock_record r = record_of_message(m);
+        if (s.n_runs == 0)
+            job_series_add(d, &r);
+        s.first_ns = r.start_ns;
         if (!scan_run(d, &s, &r, is_kept) && is_kept)
             (void)DB_RUN(d, "DELETE FROM holds WHERE token = ?", {r.token});
     }
     arena_deinit(&arena);
+    (void)DB_RUN(d,
+                 "INSERT INTO job_series SELECT path, x'', start, 0 FROM jobs WHERE path = ?1"
+                 " ON CONFLICT(path) DO UPDATE SET first_start = min(first_start, ?2)",
+                 BLOB(path), {s.n_runs > 0 ? s.first_ns : UINT64_MAX});
+    (void)DB_RUN(d, "INSERT OR IGNORE INTO changed_jobs SELECT ?", BLOB(path));
     /* Version 0.6.0 has removed the runs of some jobs, whose rows are still right. */
     if (s.n_runs > 0)
         (void)DB_RUN(d,
@@ -139,10 +150,11 @@ static void derive(struct history_db *d, struct bytes path)
 
 static void derive_stale(struct history_db *d)
 {
-    jobs_trim(d);
     for (sqlite3_stmt *s = DB_QUERY(d, "SELECT path FROM stale_jobs", {0}); db_row(d, s);)
         derive(d, sql_bytes(s, 0));
     (void)DB_RUN(d, "DELETE FROM stale_jobs", {0});
+    job_series_assign(d);
+    jobs_trim(d);
 }
 
 bool jobs_keep_run(struct history_db *d, uint64_t token)
@@ -198,25 +210,24 @@ void history_add_label(struct buf *out, struct bytes path)
     buf_deinit(&text);
 }
 
-void jobs_trim(struct history_db *d)
-{
-    /* Names that were used only once go first, so that they do not displace a recurring job. */
-    (void)DB_RUN(d,
-                 "DELETE FROM jobs WHERE rowid IN (SELECT rowid FROM jobs"
-                 " ORDER BY runs > 1 DESC, start DESC LIMIT -1 OFFSET ?)",
-                 {HISTORY_JOBS_MAX});
-}
-
 void jobs_report(struct history_db *d, struct history_task *task)
 {
     derive_stale(d);
-    struct history_job *jobs = arena_alloc(&task->arena, HISTORY_JOBS_MAX * sizeof *jobs);
-    size_t n = 0;
-    sqlite3_stmt *s = DB_QUERY(d,
-                               "SELECT path, token * (token > finished), start, success, failure,"
-                               " interval * (scheduled AND runs > 2) FROM jobs ORDER BY path",
-                               {0});
-    while (n < HISTORY_JOBS_MAX && db_row(d, s))
+    size_t n = 0,
+           n_max = DB_RUN(d, "SELECT count(*) FROM job_series WHERE tier > 0", {0}) + OTHERS_MAX;
+    struct history_job *jobs = arena_alloc(&task->arena, n_max * sizeof *jobs);
+    /* The failed jobs without metrics are reported together, under a path that is not a valid lock name.
+     * It names only a user who has metrics, because the number of other users has no bound. */
+    sqlite3_stmt *s = DB_QUERY(
+        d,
+        "SELECT path, token * (token > finished), start, success, failure,"
+        " interval * (scheduled AND runs > 2) FROM job_series JOIN jobs USING (path) WHERE tier > 0"
+        " UNION ALL SELECT * FROM (SELECT CAST('/other jobs' || iif(user IN (SELECT user"
+        " FROM job_series WHERE tier > 0), ' of ' || user, '') AS BLOB), 0, max(start), 0,"
+        " max(failure), 0 FROM jobs CROSS JOIN job_series USING (path)"
+        " WHERE tier = 0 AND failure > success GROUP BY 1 ORDER BY 5 DESC LIMIT ?) ORDER BY 1",
+        {OTHERS_MAX});
+    while (n < n_max && db_row(d, s))
         jobs[n++] = (struct history_job){.path = arena_copy(&task->arena, sql_bytes(s, 0)),
                                          .unfinished_token = sql_u64(s, 1),
                                          .start_ns = wall_clock_at(d, sql_u64(s, 2)),

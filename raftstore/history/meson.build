@@ -6,6 +6,7 @@ history_lib = static_library(
     'database.c',
     'filter.c',
     'history.c',
+    'job_series.c',
     'jobs.c',
     'outages.c',
     'ranking.c',

@@ -96,8 +96,11 @@ static void add_record(struct history_db *d, struct lock_record *r)
         }
         return;
     }
-    Hf__Share share = admit_share(&d->rates, r);
-    if (has_row || admit_record(&d->rates, r, share))
+    bool has_series = job_series_exist(d, r);
+    Hf__Share share = admit_share(&d->rates, r, has_series);
+    /* A flood of other names must not hide a run, which would make its job appear overdue. */
+    bool is_needed = has_series && share == HF__SHARE__SHARE_JOBS;
+    if (has_row || is_needed || admit_record(&d->rates, r, share))
         record_store(d, r, share);
     else
         counts_add(d, r, share);
@@ -111,7 +114,7 @@ static void write_open_holds(struct history_db *d)
         const struct lock_record *r = open_record(o);
         Hf__Share share = r->job != LOCK_JOB_NONE ? HF__SHARE__SHARE_JOBS : HF__SHARE__SHARE_LONG;
         o->is_unwritten = false;
-        o->has_row = o->has_row || admit_record(&d->rates, r, share);
+        o->has_row = o->has_row || job_series_exist(d, r) || admit_record(&d->rates, r, share);
         if (o->has_row)
             record_store(d, r, share);
     }

@@ -1,12 +1,15 @@
 #!/usr/bin/python3
 """promtool evaluates the job alerts on the metrics of a real node, over months of simulated time."""
-# seconds: 30
+# seconds: 35
 # sanitized: no
+import contextlib
 import json
+import sqlite3
 import subprocess
 from pathlib import Path
 
-from cluster import check, run_case, wait_for
+from cluster import check, equal, run_case, wait_for
+from gateway import PATIENT, Gateway
 from history_records import records, start_run
 from programs import require
 from simulated_time import DAY, HOUR, Clock, job_metrics, run_job
@@ -32,7 +35,7 @@ def main(t):
 
     def expect(name, *alerts):
         """promtool's time starts at 0, so the present moves there.  The value 0, which means never, moves too."""
-        records(c, name)  # A query waits until the node has stored its records.
+        records(c, "none")  # A query waits until the node has stored its records.
         series = [{"series": key, "values": f"{float(value) - clock.now() * ('timestamp' in key):.3f}"}
                   for key, value in job_metrics(address).items() if f'"{name}"' in key]
         samples = [{"labels": f'{{alertname="{alert}"}}', "value": 1} for alert in alerts]
@@ -59,6 +62,38 @@ def main(t):
     clock.skip_to(clock.now() + DAY + HOUR)
     expect("manual")
     expect("monthly", "HoldfastJobFailed")
+
+    # A service retries unique names through a gateway, as the libraries do.  The first failure of a new job alerts.
+    g = Gateway(c, options=PATIENT).wait_ready()
+    for i in range(2 * 200):
+        token = g.acquire(f"cart-{i // 2}", f"worker-{i}", job="scheduled").json["token"]
+        equal(g.release(f"cart-{i // 2}", f"worker-{i}", token=token, outcome="failed").status, 200, "release")
+    run_job(c, "new", 1)
+    expect("new", "HoldfastJobFailed")
+    expect("/other jobs of http/", "HoldfastJobFailed")
+
+    # The user of the real jobs runs more unique names than it has slots for: 20 for any job, and 100 for failed ones.
+    for i in range(130):
+        run_job(c, f"order-{i}", 1)
+    c.nodes[1].kill()
+    c.nodes[1].start(env=clock.env)
+    c.wait_files()
+    expect("order-0", "HoldfastJobFailed")
+    expect("monthly", "HoldfastJobFailed")
+    names = {key.split('"')[1] for key in job_metrics(address)}
+    check(100 <= sum(name.startswith("order-") for name in names) <= 120, f"the exported names are {names}")
+    check(150 <= sum(name.startswith("cart-") for name in names) <= 170, f"the exported names are {names}")
+    [others] = [name for name in names if name.startswith("/other jobs of ") and "http/" not in name]
+    expect("order-129")
+    expect(others, "HoldfastJobFailed")
+    c.nodes[1].kill()
+    with contextlib.closing(sqlite3.connect(Path(c.nodes[1].data, "history.db"))) as db:
+        db.execute("DROP TABLE job_series")  # After an upgrade from version 0.9.0, the file has no such table.
+    c.nodes[1].start(env=clock.env)
+    c.wait_files()
+    clock.skip_to(clock.now() + 47 * DAY)
+    expect("monthly", "HoldfastJobFailed", "HoldfastJobOverdue")
+    expect(others)
 
     file = Path(t.directory, "tests.yml")
     file.write_text(json.dumps({"rule_files": [str(RULES)], "tests": tests}))

@@ -94,6 +94,11 @@ unit_tests = {
     'deps': [lock_dep, telemetry_audit_dep],
     'sources': ['../../raftstore/node/node_losses.c'],
   },
+  'raftstore/history/job_series': {
+    'deps': [history_dep],
+    'sources': ['raftstore/history/history_harness.c'],
+    'timeout': 120,
+  },
   'raftstore/options/config_file': {'deps': [options_dep]},
   'raftstore/telemetry/audit': {'deps': [telemetry_audit_dep], 'link_args': '-Wl,--wrap=pthread_cond_timedwait'},
   'raftstore/telemetry/lock_losses': {'deps': [telemetry_audit_dep]},
