@@ -15,6 +15,7 @@ Json = dict[str, Any]
 GRID_WIDTH = 24
 DATASOURCE = {"type": "prometheus", "uid": "${datasource}"}
 SELECTOR = re.compile(r"\b((?:holdfast|process)_\w+)(?:\{([^}]*)\})?")
+LOSSES = "holdfast_node_lock_loss_timestamp_seconds or holdfast_mount_lock_loss_timestamp_seconds"
 
 
 @dataclass
@@ -67,9 +68,9 @@ SECTIONS = {
         Panel("Sessions", kind="stat", width=3, queries={
             "": "max(holdfast_node_sessions)",
         }),
-        Panel("Locks lost by mounts, last 24 hours", kind="stat", width=5, queries={
-            "": "sum(increase(holdfast_mount_lost_holds_total[1d]))",
-        }, colors={"green": None, "red": 0.5}),
+        Panel("Users that lost a lock, last 24 hours", kind="stat", width=5, queries={
+            "": f"count(count by (user) ({LOSSES})) or vector(0)",
+        }, colors={"green": None, "red": 0.5}, description="Leases that expire as planned are not counted."),
         Panel("Leadership by node (1 = leader)", maximum=1, stepped=True, queries={
             "{{instance}}": 'holdfast_node_state{state="leader"}',
         }),
@@ -84,6 +85,18 @@ SECTIONS = {
             "sessions": "max(holdfast_node_sessions)",
             "expired sessions": "max(holdfast_node_sessions_lapsed)",
             "files": "max(holdfast_node_files)",
+        }),
+    ],
+    "Users": [
+        Panel("Time since the latest lost lock", unit="s", queries={
+            "{{user}} on {{host}}: {{holder}}, {{reason}}": f"time() - max by (user, host, holder, reason) ({LOSSES})",
+        }),
+        Panel("Top users in the last minute", queries={
+            "{{user}}: {{by}}": "max by (user, by) (holdfast_node_top_users)",
+        }),
+        Panel("Quota usage of the largest users", unit="percentunit", maximum=1, queries={
+            "{{user}}: {{of}}":
+                "max by (user, of) (holdfast_node_quota_used / ignoring (user) group_left holdfast_node_quota)",
         }),
     ],
     "Node requests": [
@@ -161,7 +174,7 @@ SECTIONS = {
         }, description="The latency of setlkw (a blocking lock request) includes the time spent waiting for the lock."),
         Panel("Mount sessions at risk of expiry (jeopardy) or lost", queries={
             "{{state}}": 'sum by (state) (holdfast_mount_session_state{state=~"jeopardy|lost"})',
-            "holds lost": "sum(increase(holdfast_mount_lost_holds_total[$__rate_interval]))",
+            "holds expired or broken": "sum(increase(holdfast_mount_lost_holds_total[$__rate_interval]))",
         }),
         Panel("Locks held and awaited through mounts", queries={
             "{{kind}}": "sum by (kind) (holdfast_mount_holds)",

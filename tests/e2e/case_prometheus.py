@@ -47,8 +47,11 @@ class Prometheus:
             config = yaml.safe_load(f)  # As we tell others to do it, but faster.
         config["global"] = {"scrape_interval": "1s", "evaluation_interval": "1s"}
         config["rule_files"] = [RULES]
+        del config["alerting"]
         equal(sorted(j["job_name"] for j in config["scrape_configs"]), sorted(targets), "jobs")
         for job in config["scrape_configs"]:
+            job.pop("scheme", None)  # This gateway has no HTTPS.  interop/case_paging.py scrapes one that has.
+            job.pop("tls_config", None)
             job["static_configs"][0]["targets"] = [f"{HOST}:{p}" for p in targets[job["job_name"]]]
         path = os.path.join(t.directory, "prometheus.yml")
         with open(path, "w") as f:
@@ -114,10 +117,12 @@ def check_selectors(prometheus, where, expression):
     for m in SELECTOR.finditer(expression):
         metric, matchers = m.group(1), m.group(2) or ""
         check(matchers.count('"') % 2 == 0, f"{where}: {matchers}")
-        got = prometheus.query(metric + re.sub(r',?\s*status=~"5\.\."', "", matchers))
+        got = prometheus.query(metric + re.sub(r',?\s*status=~"5\.\."|by="\w+"', "", matchers))
         check(got, f"{where}: nothing is like {metric}{matchers}")
         for series in got:
             labels |= set(series["metric"])
+    if "ALERTS{" in expression:
+        labels |= {"cluster", "host"}
     for m in GROUPING.finditer(expression):
         wanted = {word.strip() for word in m.group(1).split(",")}
         check(wanted <= labels, f"{where}: no label {wanted - labels}")
@@ -233,12 +238,18 @@ def main(t):
     subprocess.run(job, check=True, timeout=60)
     os.close(m.acquire("job"))
     waiter = subprocess.Popen(job, stderr=subprocess.DEVNULL)
+    check_rules(prometheus)
+    # The metrics of lost locks exist only after a loss.
+    with open(m.path("broken"), "w") as f:
+        fcntl.flock(f, fcntl.LOCK_EX)
+        c.cli("break", "broken", "--token", str(c.cli_json("show", "broken")["holds"][0]["token"]))
+        wait_for("the loss", 60, lambda: prometheus.query("holdfast_mount_lock_loss_timestamp_seconds"), 0.5)
+    c.cli("ls")
     for where, expression in found:
         wait_for_selectors(prometheus, where, expression)
     check_panels(prometheus, found)
     os.unlink(m.path("job"))
     equal(waiter.wait(60), 0, "exit status of the waiting job")
-    check_rules(prometheus)
     dies(prometheus, c)
     equal(prometheus.process.end(), 0, "exit code of Prometheus")
 
