@@ -57,8 +57,7 @@ static uint64_t owner_hash(const struct lock_record *r)
     return hash;
 }
 
-/* One applied command. */
-struct step {
+struct applied_command {
     struct node_losses *losses;
     const struct lock_table *table;
     const struct lock_command *command;
@@ -71,7 +70,8 @@ static bool reports_loss(const struct lock_command *c)
 }
 
 /* Describe the holder of a hold.  Return: true if it keeps the hold alive for as long as it relies on it. */
-static bool find_holder(const struct step *s, const struct lock_record *r, struct lock_loss *ret)
+static bool
+find_holder(const struct applied_command *s, const struct lock_record *r, struct lock_loss *ret)
 {
     *ret = (struct lock_loss){.user = r->account, .host = r->texts[RECORD_HOST]};
     if (r->kind != LOCK_KIND_API) { /* Only a mount knows which of its leases it renews. */
@@ -110,7 +110,8 @@ static bool was_outlasted(const struct node_losses *l, const struct lock_record 
            r->job == LOCK_JOB_NONE && r->texts[RECORD_PROGRAM].size == 0;
 }
 
-static void add_loss(const struct step *s, const struct lock_record *r, struct lock_loss *loss)
+static void
+add_loss(const struct applied_command *s, const struct lock_record *r, struct lock_loss *loss)
 {
     /* `holdfast run` and the libraries give up all locks of a set if one of them is broken. */
     uint64_t hash = owner_hash(r), *broken = &s->losses->broken[hash % NODE_LOSSES_CACHE];
@@ -122,7 +123,7 @@ static void add_loss(const struct step *s, const struct lock_record *r, struct l
         lock_losses_add(&s->losses->table, loss);
 }
 
-static void on_record(const struct step *s, const struct lock_record *r)
+static void on_record(const struct applied_command *s, const struct lock_record *r)
 {
     struct lock_loss loss;
     bool is_lost = false;
@@ -138,7 +139,7 @@ static void on_record(const struct step *s, const struct lock_record *r)
 }
 
 /* Handle the result of a job whose lease stays for the rest of its minimum hold time. */
-static void on_finished(const struct step *s)
+static void on_finished(const struct applied_command *s)
 {
     struct lock_record_room room;
     struct lock_record r;
@@ -158,7 +159,7 @@ void node_losses_effects(struct node_losses *l,
                          const struct lock_effects *effects,
                          int64_t offset_ns)
 {
-    const struct step s = {l, table, command, offset_ns};
+    const struct applied_command s = {l, table, command, offset_ns};
     if (command->op == LOCK_OP_TERM_START)
         l->term_stamp_ns = command->stamp_ns;
     if (command->op == LOCK_OP_TICK && command->run_ms != 0) {

@@ -30,15 +30,15 @@ void lock_losses_deinit(struct lock_losses *t)
 }
 
 /* The result of a search for the series of a loss. */
-struct search {
+struct series_search {
     struct loss_series *match;
     struct loss_series *oldest; /* Among the series that are no longer recent. */
     unsigned n_of_user;         /* The user's recent series. */
 };
 
-static struct search search(const struct lock_losses *t, const struct lock_loss *l)
+static struct series_search search(const struct lock_losses *t, const struct lock_loss *l)
 {
-    struct search found = {0};
+    struct series_search found = {0};
     for (unsigned i = 0; i < t->n && found.match == NULL; i++) {
         struct loss_series *s = &t->series[i];
         bool is_recent = s->wall_ns + LOCK_LOSSES_RECENT_S * NS_PER_S > l->wall_ns;
@@ -57,7 +57,7 @@ static struct search search(const struct lock_losses *t, const struct lock_loss 
 /* Find or create the series for a loss, and replace the names in `l` for which there is no room. */
 static struct loss_series *series_of(struct lock_losses *t, struct lock_loss *l)
 {
-    struct search found = search(t, l);
+    struct series_search found = search(t, l);
     if (found.match == NULL && found.n_of_user >= LOCK_LOSSES_PER_USER) {
         l->host = bytes_str(OTHER);
         found = search(t, l);
