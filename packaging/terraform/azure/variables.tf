@@ -99,7 +99,7 @@ variable "trace_ratio" {
 }
 
 variable "protect" {
-  description = "Add the mount option protect.  A job then survives an outage of 35 s instead of 6 s, and a failed host's locks move after 50 s instead of 15 s.  A running mount keeps its timing until its host reboots or its pod is deleted."
+  description = "Add the mount option protect.  A job then survives a longer outage, and a failed host's locks move later: see docs/caveats.md#outage-times.  A running mount keeps its timing until its host reboots or its pod is deleted."
   type        = bool
   default     = false
 }
