@@ -118,7 +118,8 @@ final class Driver {
     }
 
     private LockOptions options() {
-        var options = LockOptions.defaults().ttl(seconds(text("ttl"))).shared(has("shared")).note(text("note"));
+        var options = LockOptions.defaults().shared(has("shared")).note(text("note"));
+        options = has("ttl") ? options.ttl(seconds(text("ttl"))) : options;
         options = has("wait") ? options.waitFor(seconds(text("wait"))) : options;
         options = has("atLeast") ? options.atLeast(seconds(text("atLeast"))) : options;
         options = has("atMost") ? options.atMost(seconds(text("atMost"))) : options;
