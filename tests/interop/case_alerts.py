@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """promtool accepts the alert rules, each rule fires when it should, and each links to a section of the manual."""
-# seconds: 10
+# seconds: 30
 # sanitized: no
 import os
 import shutil

@@ -10,8 +10,8 @@ Each group of rows is a case with its own cluster.  To run single rows:
 
     HOLDFAST_TEST_ROWS="failover throttles" tests/cases paging-planned
 """
-# variants: planned dead_nodes no_quorum losses bugs
-# seconds: 200
+# variants: planned dead_nodes no_quorum losses loops leaks
+# seconds: 250
 # sanitized: no
 import json
 import os
@@ -33,6 +33,8 @@ from programs import require
 ROOT = Path(__file__).resolve().parents[2]
 GROUP_WAIT_S = 30  # Alertmanager's default.  It delivers no alert that ends sooner.
 QUOTAS = "quota holds=200\\nquota sessions=20\\nquota directories=200\\nquota files=100\\n"
+RETRY = """try: fcntl.flock(open(f"/locks/busy{os.getuid()}"), fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError: pass"""
 LOSS = "holdfast_node_lock_loss_timestamp_seconds"
 
 
@@ -187,6 +189,12 @@ def http_bug(bug, label, count, c, r):
     wait_until_counted(c, r, metric, f"http/{bug}", label, count)
 
 
+def mount_loop(uid, label, statement, c, r):
+    program = f"import fcntl, os\nfor _ in range(1200):\n    {statement}"
+    c.type("web1", as_user(uid, f"flock /locks/busy{uid} python3 -c {shlex.quote(program)}"))
+    wait_until_counted(c, r, "holdfast_node_top_users", f"web1:{uid}", label, 1000)
+
+
 def leak(uid, quota, count, command, c, r):
     c.type("web1", as_user(uid, f"for i in $(seq {count}); do {command}; done; true"))
     wait_until_counted(c, r, "holdfast_node_quota_used", f"web1:{uid}", quota, count)
@@ -246,12 +254,15 @@ TABLE = {
         "mount": Row(partial(partition, 2009), "HoldfastHostLostLocks", (
             "HoldfastLostHolds web2:2009", "HoldfastJeopardy web2:7201", "HoldfastClientCutOff web2:7201"), lasts=True)},
     # The metrics have the three top users of each measure, so the rows with the most requests come first.
-    "bugs": {
-        "listings": http_row("listings", "requests", 1200, "HoldfastNoisyUser"),
-        "history": http_row("history", "requests", 1200, "HoldfastNoisyUser"),
-        "retries": http_row("retries", "refusals", 1100, "HoldfastNoisyUser"),
-        "passwords": http_row("passwords", "refusals", 1100, "HoldfastNoisyUser",
-                              "HoldfastDenied web1:8443", "HoldfastRateLimited web1:8443"),
+    "loops": {
+        "listings": http_row("listings", "requests", 1000, "HoldfastNoisyUser"),
+        "history": http_row("history", "requests", 1000, "HoldfastNoisyUser"),
+        "mount_listings": bug_row(partial(mount_loop, 2025, "requests", "os.listdir('/locks')"), "HoldfastNoisyUser web1:2025"),
+        "mount_retries": bug_row(partial(mount_loop, 2026, "refusals", RETRY), "HoldfastNoisyUser web1:2026"),
+        "retries": http_row("retries", "refusals", 1000, "HoldfastNoisyUser"),
+        "passwords": http_row("passwords", "refusals", 1000, "HoldfastNoisyUser",
+                              "HoldfastDenied web1:8443", "HoldfastRateLimited web1:8443")},
+    "leaks": {
         "watches": http_row("watches", "open", 1000, "HoldfastNoisyUser"),
         "connections": http_row("connections", "open", 1000, "HoldfastNoisyUser"),
         "stops_reading": bug_row(stops_reading, "HoldfastNoisyUser web2:2024"),
@@ -311,6 +322,8 @@ def run_row(c, name, row):
             equal(sorted(describe(alert.labels) for alert in alerts), expected, f"the alerts of {where}")
             for alert in alerts:
                 check(alert.starts == 1 and alert.seconds > GROUP_WAIT_S, f"{where}: not delivered once: {alert}")
+                if alert.labels["alertname"] == "HoldfastLostHolds":
+                    equal(alert.labels.get("host"), "web2", f"the host that lost the lock in {where}")
     check_delivery(c, name, alerts, row)
     print(f"{name}: {', '.join(expected) or 'no alert'}", flush=True)
 
@@ -324,7 +337,7 @@ def main(t):
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     with Machines(t, HOSTS) as machines:
-        c = MonitoredCluster(t, machines, QUOTAS if t.arguments[0] == "bugs" else "")
+        c = MonitoredCluster(t, machines, QUOTAS if t.arguments[0] == "leaks" else "")
         for name in filter(selected.__contains__, group):
             run_row(c, name, group[name])
         start_nodes(c, NODES)

@@ -7,6 +7,7 @@ import os
 import signal
 import ssl
 import sys
+import time
 
 LOGIN = os.environ["LOGIN"]
 USER = LOGIN.partition(":")[0]
@@ -46,6 +47,8 @@ BUGS = {
 }
 
 if __name__ == "__main__":
+    while send(connect(), f"/locks/{USER}/job").status != 404:  # The gateway learns of a new user within a second.
+        time.sleep(0.5)
     count, call = BUGS[sys.argv[1]]
     leaked = [call(number) for number in range(count)]
     signal.pause()
