@@ -169,7 +169,8 @@ def lost_library(c, r):
     shutil.copytree(ROOT / "tools/clients/python/holdfast", c.machines["web2"].root + "/root/holdfast")
     program = "import holdfast, time; lock = holdfast.Client().lock('pay/invoices', ttl=6); time.sleep(600)"
     start_holder(c, "web2", "pay/invoices", "env PYTHONPATH=/root HOLDFAST_URL=https://web1:8443 "
-                 f"HOLDFAST_CA_FILE=/etc/holdfast-ca.crt HOLDFAST_BASIC_AUTH={c.add_user('pay')} python3 -c \"{program}\"")
+                 f"HOLDFAST_CA_FILE=/etc/holdfast-ca.crt HOLDFAST_BASIC_AUTH={c.add_user('pay')} "
+                 f"python3 -c \"{program}\"")
     c.link(["web2"], ["web1"], drop=True)
     wait_for_loss(c, r, "http/pay", "pay/invoices")
     stop(c, "web2")
@@ -252,12 +253,14 @@ TABLE = {
         "library": Row(lost_library, None, ("HoldfastLostHolds http/pay",)),
         "run": Row(lost_run, None, ("HoldfastLostHolds web2:2010", "HoldfastJobFailed nightly")),
         "mount": Row(partial(partition, 2009), "HoldfastHostLostLocks", (
-            "HoldfastLostHolds web2:2009", "HoldfastJeopardy web2:7201", "HoldfastClientCutOff web2:7201"), lasts=True)},
+            "HoldfastLostHolds web2:2009", "HoldfastJeopardy web2:7201", "HoldfastClientCutOff web2:7201"),
+            lasts=True)},
     # The metrics have the three top users of each measure, so the rows with the most requests come first.
     "loops": {
         "listings": http_row("listings", "requests", 1000, "HoldfastNoisyUser"),
         "history": http_row("history", "requests", 1000, "HoldfastNoisyUser"),
-        "mount_listings": bug_row(partial(mount_loop, 2025, "requests", "os.listdir('/locks')"), "HoldfastNoisyUser web1:2025"),
+        "mount_listings": bug_row(partial(mount_loop, 2025, "requests", "os.listdir('/locks')"),
+                                  "HoldfastNoisyUser web1:2025"),
         "mount_retries": bug_row(partial(mount_loop, 2026, "refusals", RETRY), "HoldfastNoisyUser web1:2026"),
         "retries": http_row("retries", "refusals", 1000, "HoldfastNoisyUser"),
         "passwords": http_row("passwords", "refusals", 1000, "HoldfastNoisyUser",
@@ -295,7 +298,9 @@ def check_delivery(c, name, alerts, row):
         return sorted((message["receiver"], message["groupLabels"]["alertname"]) for message in c.messages
                       if message["groupLabels"]["cluster"] == name)
 
-    expected = {("tickets", warning.split()[0]) for warning in row.warnings} | ({("pager", row.page)} if row.page else set())
+    expected = {("tickets", warning.split()[0]) for warning in row.warnings}
+    if row.page:
+        expected.add(("pager", row.page))
     if alerts:
         check(c.call(9093, "/api/v2/alerts", [{"labels": alert.labels | {"cluster": name}} for alert in alerts]),
               "Alertmanager has refused the alerts")

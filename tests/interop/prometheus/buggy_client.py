@@ -19,13 +19,15 @@ def connect():
 
 
 def send(connection, path, body=None, login=LOGIN):
-    headers = {"Authorization": "Basic " + base64.b64encode(login.encode()).decode(), "Content-Type": "application/json"}
+    headers = {"Authorization": "Basic " + base64.b64encode(login.encode()).decode(),
+               "Content-Type": "application/json"}
     connection.request("POST" if body else "GET", path, body and json.dumps(body).encode(), headers)
     return connection.getresponse()
 
 
 def acquire(name, owner, **more):
-    return send(SHARED, "/locks/acquire", {"lock_id": f"{USER}/{name}", "owner_id": owner, "ttl": 86400, **more}).read()
+    body = {"lock_id": f"{USER}/{name}", "owner_id": owner, "ttl": 86400, **more}
+    return send(SHARED, "/locks/acquire", body).read()
 
 
 def leak_connection():
