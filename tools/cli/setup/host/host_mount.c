@@ -186,12 +186,13 @@ bool host_mount_has_protect(void)
 
 void host_mount_print_protection(void)
 {
-    (void)puts(host_mount_has_protect()
-                   ? "By default, 'protect' stops a job after about 45 s without the cluster, and\n"
-                     "its locks move after 50 s.  'holdfast run' has its own --ttl (10 s): give it\n"
-                     "--ttl 45s for the same times."
-                   : "By default, a partitioned host's jobs keep running; --protect stops them.\n"
-                     "'holdfast run' stops its job on any mount, after its own --ttl (10 s).");
+    if (host_mount_has_protect())
+        (void)puts("By default, 'protect' stops a job after about 45 s without the cluster, and\n"
+                   "its locks move after 50 s.  'holdfast run' has its own --ttl (10 s): give it\n"
+                   "--ttl 45s for the same times.");
+    else
+        (void)puts("By default, a partitioned host's jobs keep running; --protect stops them.\n"
+                   "'holdfast run' stops its job on any mount, after its own --ttl (10 s).");
 }
 
 /* A running session keeps its TTL, so the mount must stop.  It stops before the file changes,
