@@ -24,11 +24,11 @@ from typing import NamedTuple, Optional
 
 from client_drivers import LANGUAGES, ROOT, Program, install_drivers
 from client_scenarios import START, start_gateway, url_of
-from cluster import Failed, Mount, check, equal, run_case, wait_for
+from cluster import Failed, Mount, check, equal, run_case, unmount, wait_for
 from gateway import Gateway
 from wire import Failure, decode, one
 
-LEAD_S = 0.2  # How long before a renewal the outage begins.  The outage is longer by this time.
+LEAD_S = 0.3  # How long before a renewal the outage begins.  The outage is longer by this time.
 STAGGER_S = 4  # The time between the starts of the two holders.
 STALL_S = 0.2
 ATTEMPTS_MAX = 4
@@ -46,7 +46,7 @@ FIREWALL = """add table ip outages {
     }
     chain in { type filter hook input priority 0; ct mark @cut drop; }
 }"""
-NFT_MUTEX = threading.Lock()  # Concurrent nft commands starve each other.
+NFT_MUTEX = threading.RLock()  # Concurrent nft commands starve each other.
 now = time.monotonic
 
 
@@ -93,7 +93,9 @@ def figure(cell, kind):
     match = re.fullmatch(r"(\d+) s(?: \(renewed leases: (\d+) s\))?(?:; (\d+) s with (--ttl \w+))?", cell)
     check(match, f"cannot parse the cell {cell!r}")
     usual, lease, with_option, option = match.groups()
-    return int(with_option if option and option in kind.options else lease if lease and kind.method == "lease" else usual)
+    if option and option in kind.options:
+        return int(with_option)
+    return int(lease if lease and kind.method == "lease" else usual)
 
 
 def report(line):
@@ -130,7 +132,7 @@ class Group:
 
     def __init__(self, t, drivers):
         self.gid, self.drivers, self.holders, self.mount = next(self.ids), drivers, [], None
-        self.cut_at = 0.0
+        self.cut_at, self.daemons = 0.0, []
         self.test = copy.copy(t)  # The copy shares the list of processes.
         self.test.directory = os.path.join(t.directory, str(self.gid))
         os.mkdir(self.test.directory)
@@ -145,11 +147,13 @@ class Group:
         for node in cluster.nodes.values():
             node.place = self
         cluster.start().wait_files()
+        self.daemons += [node.process for node in cluster.nodes.values()]
         return cluster
 
     def start_gateway(self, cluster):
         with START:
             gateway = Gateway(cluster, place=self)
+        self.daemons.append(gateway.process)
         return gateway.wait_ready()
 
     def hold(self, kind, cluster, gateway, name):
@@ -170,9 +174,15 @@ class Group:
         self.holders[-1].expect("held")
         return self.holders[-1]
 
-    def cut(self, seconds):
-        self.cut_at = now()
-        nft(f"add element ip outages cut {{ {self.gid} timeout {round(seconds * 1000)}ms }}")
+    def cut(self, end):
+        """Drop the group's packets until the time `end`."""
+        with NFT_MUTEX:
+            self.cut_at = now()
+            nft(f"add element ip outages cut {{ {self.gid} timeout {max(1, round((end - now()) * 1000))}ms }}")
+
+    def heal(self):
+        element = f"element ip outages cut {{ {self.gid} }}"
+        nft(f"add {element}; delete {element}")  # Only an existing element can be deleted.
 
     def __enter__(self):
         return self
@@ -182,8 +192,13 @@ class Group:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(holder.process.pid, signal.SIGKILL)
             holder.process.wait()
-        # The daemons need their network to shut down.  Only an existing element can be deleted.
-        nft(f"add element ip outages cut {{ {self.gid} }}; delete element ip outages cut {{ {self.gid} }}")
+        self.heal()  # The mount needs its network to shut down.
+        if self.mount:
+            unmount(self.mount.dir, lazily=True)
+            self.mount.process.expected = True
+            self.mount.process.wait(60)
+        for daemon in self.daemons:  # Orderly shutdowns at the end of the test would take a minute.
+            daemon.kill()
 
 
 class Hold(NamedTuple):
@@ -245,20 +260,26 @@ def survive_outage(group, kind, seconds):
     group.hold(kind, cluster, gateway, names[0])
     time.sleep(STAGGER_S)
     group.hold(kind, cluster, gateway, names[1])
-    if kind.method in LANGUAGES:  # A library's first renewal is early by the time that it took to connect.
+    if kind.method in LANGUAGES or "--at-least 1s" in kind.options:  # Their first renewal comes early.
         time_left_at_renewal(cluster, names[0])
     left = time_left_at_renewal(cluster, names[0])
 
-    def before_renewal():
+    def cut_before_renewal():
         holds = [read_hold(cluster, name) for name in names]
         check(all(holds), "a lock was lost before the outage")
-        return 2 * LEAD_S < holds[1].expiry - left - now() < 1.5 and holds
+        due = holds[1].expiry - left
+        if not LEAD_S < due - now() < 1.5:
+            return None
+        sleep_until(due - LEAD_S)
+        group.cut(due + seconds)
+        if now() < due - LEAD_S / 3:
+            return holds, due
+        group.heal()  # The renewal may have passed, so wait for the next one.
+        time.sleep(1)
+        return None
 
-    before = wait_for("the next renewal", 120, before_renewal, 0.4)
-    due = before[1].expiry - left
+    before, due = wait_for("an outage just before a renewal", 180, cut_before_renewal, 0.4)
     report(f"{kind}: the outage of {seconds} s begins {left:.1f} s before the expiry")
-    sleep_until(due - LEAD_S)
-    group.cut(due + seconds - now())
     # A holder that has not renewed its lock gives it up by the old expiry.
     sleep_until(max(due + seconds, before[1].expiry) + 1)
     for name, holder, old in zip(names, group.holders, before):
@@ -282,7 +303,7 @@ def lose_lock_in_partition(group, kind, seconds, outcome, cluster, gateway):
     # This check covers the worst phase, in which the host fails just after a renewal.
     ttl = read_hold(cluster, name).ttl
     check(0 < ttl <= seconds, f"the lock has a TTL of {ttl} s, but must move within {seconds} s")
-    group.cut(3600)
+    group.cut(now() + 3600)
     equal(gateway.acquire(name, "rival").status, 409, "the status of a rival before the expiry")
     end = now() + seconds
     response = gateway.acquire(name, "rival", wait=seconds + 1, timeout=seconds + 90)
