@@ -56,10 +56,21 @@ def refused_reload_changes_nothing(c):
     equal(problems(c, "policy"), [], "differences after a refused reload")
 
 
+def first_policy_only_warns_between_restarts(c):
+    wait_for("nodes that are older than a second", 60, lambda: all(
+        node.get("uptime_ms", 0) > 2000 for node in c.cli_json("status", ok=False)["nodes"]), 0.2)
+    for node in c.nodes.values():
+        node.process.shut_down()
+        start_with_policy(node, POLICY)
+        wait_for("a successful check", 60, lambda: c.cli("status", "--check", ok=False).returncode == 0, 0.1)
+        equal("policies differ" in c.cli("status").stdout, node.id < 3, f"the warning after node {node.id}")
+
+
 def main(t):
     c = t.cluster(3, tls=True)
-    start_with_policy(c.nodes[1], POLICY)
-    start_with_policy(c.nodes[2], POLICY)
+    c.start()
+    first_policy_only_warns_between_restarts(c)
+    c.nodes[3].process.shut_down()
     c.nodes[3].start()
     for node in c.nodes.values():
         node.wait_ready()

@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 /* These thresholds match the alert rules in packaging/prometheus. */
 #define DAY_S INT64_C(86400)
@@ -16,6 +17,8 @@
 #define DISK_FREE_PERCENT 10
 #define LAG_ENTRIES       4096
 #define SILENT_MS         3000
+#define POLICY_ARRIVAL_MS 300000
+#define SAME_START_MS     1000 /* Nodes that start within this time were not restarted in turn. */
 
 const struct node_report *health_best_node(const struct nodes_report *s)
 {
@@ -387,6 +390,26 @@ static unsigned add_policy_group(struct buf *out, const struct nodes_report *s, 
     return n;
 }
 
+bool health_is_policy_arriving(const struct nodes_report *s)
+{
+    uint64_t digest = 0, first_ms = 0, last_ms = UINT64_MAX, without_ms = UINT64_MAX; /* Uptimes. */
+    for (const struct node_report *node = s->nodes; node < s->nodes + s->n; node++) {
+        if (!reports_policy(node))
+            continue;
+        if (node->status->policy_digest == 0) {
+            without_ms = MIN(without_ms, node->status->uptime_ms);
+            continue;
+        }
+        if (digest != 0 && digest != node->status->policy_digest)
+            return false;
+        digest = node->status->policy_digest;
+        first_ms = MAX(first_ms, node->status->uptime_ms);
+        last_ms = MIN(last_ms, node->status->uptime_ms);
+    }
+    return last_ms < POLICY_ARRIVAL_MS && without_ms != UINT64_MAX &&
+           without_ms > first_ms + SAME_START_MS;
+}
+
 /* The leader's policy decides on commands, so a difference changes rights at the next election. */
 static void check_policies(const struct nodes_report *s, json_t *list)
 {
@@ -400,7 +423,7 @@ static void check_policies(const struct nodes_report *s, json_t *list)
         if (is_new)
             digests[n++] = node->status->policy_digest;
     }
-    if (n < 2)
+    if (n < 2 || health_is_policy_arriving(s))
         return;
     buf_printf(&text, "the nodes' policies differ: ");
     for (unsigned i = 0; i < n; i++) {

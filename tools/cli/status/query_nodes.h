@@ -84,6 +84,10 @@ bool health_certificate_expired(const struct node_report *node);
 #define HEALTH_TWO_VOTERS_WARNING "warning: " HEALTH_TWO_VOTERS ": add a third voter"
 bool health_has_two_voters(const struct nodes_report *s);
 
+/* Return true while the nodes are restarted in turn with their first policy.  That is also only a
+ * warning, because scripts wait for `status --check` between the restarts. */
+bool health_is_policy_arriving(const struct nodes_report *s);
+
 /* Return true if a disk has less than 1 GB or 10% free. */
 bool health_disk_is_low(uint64_t free_bytes, uint64_t size_bytes);
 

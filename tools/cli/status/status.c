@@ -462,6 +462,9 @@ int cli_status(struct cli *cli, const struct cli_options *options, int n, char *
         print_status_text(cli, s, problems);
     if (!cli->json && health_has_two_voters(s))
         print_wrapped(HEALTH_TWO_VOTERS_WARNING);
+    if (!cli->json && health_is_policy_arriving(s))
+        print_wrapped("warning: the nodes' policies differ: restart the nodes that have no policy "
+                      "yet with the same file");
     if (!s->majority || health_best_node(s)->status->leader_id == 0)
         code = EXIT_UNAVAILABLE;
     else if (health_tables_differ(s))
