@@ -50,8 +50,3 @@ void loss_log_lease(struct bytes path, uint64_t token, uint32_t pid, struct loss
 {
     log_loss("hold lost", path, token, pid, cause);
 }
-
-void loss_log_expiry(struct bytes path, uint64_t token, uint32_t pid)
-{
-    LOG_INFO("lease expired", "path=%s token=%" PRIu64 " pid=%u", log_quote(path), token, pid);
-}

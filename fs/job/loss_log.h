@@ -37,7 +37,4 @@ enum loss_reason loss_reason_of_code(uint32_t code);
 void loss_log_lock(struct bytes path, uint64_t token, uint32_t pid, struct loss_cause cause);
 void loss_log_lease(struct bytes path, uint64_t token, uint32_t pid, struct loss_cause cause);
 
-/* Log the end of a lease that the mount did not renew.  That is no warning, because a throttle plans it. */
-void loss_log_expiry(struct bytes path, uint64_t token, uint32_t pid);
-
 #endif

@@ -400,10 +400,7 @@ void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause)
         auto_renew_is_active(h) || h->was_renewed || h->has_failed_renewal || cause.denial != NULL;
     h->is_presumed_planned =
         !is_relied_on && (cause.reason == LOSS_EXPIRED || cause.reason == LOSS_UNKNOWN);
-    if (h->is_presumed_planned)
-        loss_log_expiry(bytes_str(h->at->path), h->token, pid);
-    else
-        loss_log_lease(bytes_str(h->at->path), h->token, pid, cause);
+    loss_log_lease(bytes_str(h->at->path), h->token, pid, cause);
     if (is_relied_on)
         fs->loss.on_real_loss(fs, h->uid, cause.reason);
     fs->loss.on_lease_lost(fs, h);

@@ -79,7 +79,6 @@ def planned_endings_are_no_losses(s, m):
     for name in "cli", "direct", "mounted":
         s.wait_free(name)
     equal((s.losses(), mount_losses(m)), ({}, {}), "the losses")
-    check("hold lost" not in m.process.text(), "the mount warns of a planned expiry")
 
 
 def late_renewal_is_a_loss(s, m):

@@ -33,13 +33,9 @@ def held(m, kinds=("flock", "lockf", "lease")):
         yield {kind: os.getxattr(m.path(kind), "user.holdfast.token").decode() for kind in kinds}
 
 
-def log_of(m):
-    with open(os.path.join(m.base, "mount.log"), encoding="utf-8") as f:
-        return f.read()
-
-
 def losses(m):
-    lines = re.findall(r'level=warn msg="(?:lock|hold) lost" (.*)\n', log_of(m))
+    with open(os.path.join(m.base, "mount.log"), encoding="utf-8") as f:
+        lines = re.findall(r'level=warn msg="(?:lock|hold) lost" (.*)\n', f.read())
     return [dict(field.split("=", 1) for field in shlex.split(line)) for line in lines]
 
 
@@ -90,19 +86,11 @@ def test_a_release_by_token_is_logged():
         check_logged(s.mount, tokens, reason="released")
 
 
-def test_a_lease_that_is_left_to_expire_is_logged_without_a_warning():
+def test_an_expired_lease_is_logged():
     with Stopped("") as s, open(acquire(s.mount.path("lease")), "rb") as lease:
         token = show(s.mount.path("lease"))["token"]
         expire_soon(lease.fileno())
-        wait_for(lambda: f'level=info msg="lease expired" path="lease" token={token} ' in log_of(s.mount))
-        assert losses(s.mount) == []
-
-
-def test_an_expired_lease_that_the_mount_renews_is_logged():
-    with Stopped("keep,ttl=2s") as s, held(s.mount, ("lease",)) as tokens:
-        s.stop()
-        check_logged(s.mount, tokens, reason="expired")
-        s.go_on()
+        check_logged(s.mount, {"lease": token}, reason="expired")
 
 
 def test_an_expired_session_is_logged():
