@@ -26,7 +26,7 @@ app = celery.Celery()
 app.config_from_object("django.conf:settings", namespace="CELERY")
 
 def send_report():
-    os.system("sh work")
+    os.system("exec sh work")
 
 @celery.signals.task_success.connect
 def log_skip(result, **_):

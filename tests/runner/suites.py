@@ -117,6 +117,7 @@ SUITES: dict[str, Callable[[], Iterable[Job]]] = {
     # These need the packages that `first` leaves.
     "deploy": lambda: deploy("kubernetes", "pods", "terraform", "azure", "arm64", "rpm", "workflows"),
     "unstable": lambda: [alone("unstable/first_hour", TESTS / "deploy/first_hour", "sid"),
+                         alone("unstable/frameworks", TESTS / "deploy/frameworks"),
                          alone("unstable/quick", TESTS / "deploy/first_hour", "--tests", "sid",
                                "unit", "model", "sim", "smoke")],
     "stress": stress,

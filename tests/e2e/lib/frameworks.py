@@ -11,10 +11,14 @@ FIXTURES = ROOT / "tests/e2e/frameworks"
 ADAPTERS = ROOT / "docs/examples/frameworks"
 LIMIT_S = 120
 # The task reads the flag before it records its run, so a recorded long run lasts until the flag is removed.
+# A local lock detects overlapping runs.
 WORK = """
+exec 9>../running
+flock -n 9 || echo "${PWD##*/}" >>../overlaps
 if [ -e ../long ]; then
+    echo $$ >pid
     echo "${PWD##*/}" | tee -a ../runs >>../long-runs
-    while [ -e ../long ]; do sleep 0.1; done
+    while [ -e ../long ]; do sleep 0.1 9>&-; done
 else
     echo "${PWD##*/}" >>../runs
 fi
@@ -30,6 +34,17 @@ def snippet(part, replacements):
     return code
 
 
+def in_system(t, argv):
+    """Return a command that runs `argv` in the root file system $HOLDFAST_TEST_ROOTFS, or on this host if it is unset.
+
+    The checkout, the build and the test's directory have the same paths there."""
+    rootfs = os.environ.get("HOLDFAST_TEST_ROOTFS")
+    if not rootfs:
+        return list(argv)
+    shared = [str(ROOT), os.path.abspath(t.build), t.directory]
+    return ["unshare", "--mount", str(FIXTURES / "enter"), rootfs, *shared, "--", *argv]
+
+
 class Application:
     """A project directory for each of the hosts a and b.  The task is the command `sh work`."""
 
@@ -40,15 +55,24 @@ class Application:
         for host in "ab":
             shutil.copytree(ADAPTERS, self.root / host)
             (self.root / host / "work").write_text(WORK)
-        for log in "runs", "long-runs":
+        for log in "runs", "long-runs", "overlaps":
             (self.root / log).touch()
 
     def start(self, host, argv, **env):
-        return Process(self.t, f"{self.name}-{host}", ["setsid", "env", "-C", str(self.root / host), *argv], env)
+        argv = ["setsid", "env", "-C", str(self.root / host), *in_system(self.t, argv)]
+        return Process(self.t, f"{self.name}-{host}", argv, env)
 
     def runs(self, log="runs"):
         """Return the host of each run so far."""
         return (self.root / log).read_text().split()
+
+    def task_pid(self, host):
+        """Return the process ID of the shell of the host's latest long run."""
+        return int((self.root / host / "pid").read_text())
+
+    def tokens(self):
+        """Return the fencing tokens of the locks that are held in the application's directory."""
+        return {lock["version"] for lock in self.gateway.get(f"/locks?prefix={self.name}/").json["locks"]}
 
     def wait_runs(self, count, log="runs"):
         wait_for(f"{count} {log} of {self.name}", LIMIT_S, lambda: len(self.runs(log)) >= count)
