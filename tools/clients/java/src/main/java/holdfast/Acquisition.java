@@ -51,15 +51,16 @@ final class Acquisition {
     }
 
     Hold run() throws InterruptedException {
-        transport.checkOpen(action);
+        registry.checkOpen(action);
         checkInterrupt();
         registry.acquisitions.incrementAndGet();
         try {
+            registry.scheduleTick();
             Response grant = awaitGrant();
             checkInterrupt();
-            transport.checkOpen(action);
+            registry.checkOpen(action);
             return new Hold(registry, owner, tokens(grant), options, earlyTtl, null).start(grant);
-        } catch (InterruptedException | RuntimeException e) {
+        } catch (InterruptedException | RuntimeException | Error e) {
             if (uncertain || unanswered) {
                 cleanUp();
             }
@@ -174,11 +175,10 @@ final class Acquisition {
         if (waiter != null) {
             waiter.abandon(this::release);
         }
-        long deadline = now() + Call.CLEANUP_TIME;
         if (options.wait > 0 && now() >= end) {
             var done = new CountDownLatch(1);
-            transport.workers.run(Lane.ABANDON, () -> {
-                release(deadline);
+            transport.workers.after(0, Lane.ABANDON, () -> {
+                release();
                 done.countDown();
             });
             try {
@@ -187,7 +187,11 @@ final class Acquisition {
                 Thread.currentThread().interrupt();
             }
         } else {
-            release(deadline);
+            try {
+                release();
+            } catch (HoldfastException | VirtualMachineError e) {
+                transport.workers.after(Clock.TICK, Lane.ABANDON, this::release);
+            }
         }
         if (unanswered) { // The first release can overtake the acquire, which uses another connection.
             transport.workers.after(Clock.TICK, Lane.ABANDON, this::release);
@@ -195,11 +199,9 @@ final class Acquisition {
         }
     }
 
+    /** Throws only after a local failure, which a retry can overcome. */
     private void release() {
-        release(now() + Call.CLEANUP_TIME);
-    }
-
-    private void release(long deadline) {
+        long deadline = now() + Call.CLEANUP_TIME;
         try {
             transport.workers.each(Lane.ABANDON, names, name -> {
                 Call call = new Call(transport, action, Lane.ABANDON, deadline).extendUntil(deadline + 60 * SECOND);
@@ -210,8 +212,11 @@ final class Acquisition {
                     call.sendUninterruptibly(Release.PATH, body);
                 }
             });
-        } catch (HoldfastException | IllegalStateException ignored) {
-            // A grant expires within its TTL, and the caller needs the original failure.
+        } catch (HoldfastException | IllegalStateException e) {
+            // After any other failure, a grant expires within its TTL, and the caller needs the original exception.
+            if (Workers.isLocalFailure(e)) {
+                throw e;
+            }
         }
     }
 }

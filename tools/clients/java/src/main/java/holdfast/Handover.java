@@ -46,6 +46,7 @@ final class Handover {
             throw new IllegalArgumentException(
                 "cannot " + action + ": invalid owner or token: pass those of the detached lock");
         }
+        registry.checkOpen(action);
         String key = token + " " + name;
         String adopter = Objects.requireNonNullElseGet(UNCERTAIN.remove(key), Names::newOwner);
         Fields body = new Fields().put("lock_id", name).put("owner_id", owner).put("token", token)
@@ -69,7 +70,7 @@ final class Handover {
                 }
             }
             throw new UnavailableException(action, Acquisition.SLOW_GRANTS);
-        } catch (HoldfastException | InterruptedException e) {
+        } catch (HoldfastException | InterruptedException | Error e) {
             if (adopter != null && !(e instanceof LockBusyException || e instanceof LockLostException)) {
                 if (UNCERTAIN.size() >= UNCERTAIN_MAX) {
                     UNCERTAIN.clear();

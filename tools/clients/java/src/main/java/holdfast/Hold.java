@@ -6,12 +6,11 @@ import static holdfast.Clock.clamp;
 import static holdfast.Clock.now;
 
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.Collections;
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
@@ -24,6 +23,7 @@ final class Hold {
 
     enum State { HELD, RELEASED, DETACHED, LOST }
 
+    final Registry registry;
     final Transport transport;
     final String owner;
     final String adopter; // Set if the cluster may have recorded this process as the only adopter.
@@ -37,17 +37,18 @@ final class Hold {
     volatile boolean inDoubt; // Another process may have adopted the lock, so a release could take it away.
     String note; // The last note that setNote has set. Guarded by turn.
 
-    private final Registry registry;
     // Serializes renewals, so that an automatic one cannot overwrite a newer note.
     private final ReentrantLock turn = new ReentrantLock();
     // Guarded by this.
     private final Map<String, Long> deadlines = new HashMap<>();
     private final Map<String, String> denials = new HashMap<>(); // Why a renewal was denied, until one succeeds.
-    private final Set<Thread> interruptible = new HashSet<>();
+    private final List<Thread> interruptible = new ArrayList<>();
     private State state = State.HELD;
     private String lostName;
     private String reason = "no response"; // Why the lock is lost, or why the latest renewal has failed.
     private long renewAt;
+    private boolean renewing; // An automatic renewal is in flight.
+    private boolean warned; // A failure has been logged since the latest successful renewal.
     private long latestTtl;
     private Future<?> timer;
 
@@ -69,8 +70,13 @@ final class Hold {
         for (String name : names) {
             deadlines.put(name, grant.expiry() - latestTtl / 10);
         }
-        registry.add(this);
-        scheduleRenewal();
+        try {
+            registry.add(this);
+            scheduleRenewal();
+        } catch (RuntimeException | Error e) {
+            enter(State.RELEASED); // The caller gets no handle, so it could never stop the renewals.
+            throw e;
+        }
         return this;
     }
 
@@ -114,8 +120,14 @@ final class Hold {
         if (state == State.HELD) {
             lostName = name;
             reason = cause;
-            interruptible.forEach(Thread::interrupt);
             enter(State.LOST);
+            for (int i = 0; i < interruptible.size(); i++) { // An iterator would need memory.
+                try {
+                    interruptible.get(i).interrupt();
+                } catch (RuntimeException | Error ignored) {
+                    // An application can override interrupt(), and the other threads still need theirs.
+                }
+            }
         }
     }
 
@@ -137,7 +149,9 @@ final class Hold {
         if (state() == State.LOST) {
             thread.interrupt();
         }
-        interruptible.add(thread);
+        if (!interruptible.contains(thread)) {
+            interruptible.add(thread);
+        }
     }
 
     /** Starts a renewal that is due, and sets an exact timer for an event that the next tick could miss. */
@@ -146,16 +160,29 @@ final class Hold {
             return;
         }
         long time = now();
-        if (time >= renewAt) {
-            renewAt = Long.MAX_VALUE;
-            transport.workers.run(Lane.renewal(renewalTtl()), this::keepAlive);
+        if (!renewing && time >= renewAt) {
+            startRenewal(time);
+        } else if (renewing && time - renewAt > Math.min(latestTtl / 4, Call.ATTEMPT_MAX)) {
+            warn("no gateway has completed the request yet"); // The request itself fails only when the lock is lost.
         }
-        long next = Math.min(Math.min(renewAt, deadline()), started + (options.atMost > 0 ? options.atMost : FOREVER));
+        long next = Math.min(deadline(), started + (options.atMost > 0 ? options.atMost : FOREVER));
+        next = renewing ? next : Math.min(next, renewAt);
         if (next - time < 2 * Clock.TICK) {
             if (timer != null) {
                 timer.cancel(false);
             }
             timer = transport.workers.after(next - time, this::tick);
+        }
+    }
+
+    private void startRenewal(long time) {
+        try {
+            transport.workers.run(Lane.renewal(renewalTtl()), this::keepAlive);
+            renewing = true;
+            renewAt = time;
+        } catch (RuntimeException | Error e) {
+            renewAt = time + Math.min(latestTtl / 20, Clock.TICK);
+            recordFailure(e);
         }
     }
 
@@ -167,24 +194,54 @@ final class Hold {
     }
 
     private void keepAlive() {
+        try {
+            renewAll();
+        } catch (RuntimeException | Error e) { // The lease outlives an error such as 401, so the renewals continue.
+            recordFailure(e);
+        } finally {
+            synchronized (this) {
+                renewing = false; // Even if scheduling fails, the next tick starts a renewal.
+                scheduleRenewal();
+            }
+        }
+    }
+
+    private void renewAll() {
         turn.lock();
         try {
             long ttl = renewalTtl();
             long end = deadline();
             transport.workers.each(Lane.renewal(ttl), names, name -> renewWithNote("renew", name, ttl, end));
-            recordRenewal(ttl, "no response");
-        } catch (HoldfastException e) { // The lease outlives an error such as 401, so the renewals continue.
-            recordRenewal(latestTtl, e.getMessage());
+            recordRenewal(ttl);
         } finally {
             turn.unlock();
-            scheduleRenewal();
         }
     }
 
-    private synchronized void recordRenewal(long ttl, String failure) {
+    private synchronized void recordRenewal(long ttl) {
         if (state == State.HELD) {
             latestTtl = ttl;
-            reason = failure;
+            reason = "no response";
+            warned = false;
+        }
+    }
+
+    private synchronized void recordFailure(Throwable failure) {
+        if (state == State.HELD) {
+            reason = failure instanceof HoldfastException ? failure.getMessage() : failure.toString();
+        }
+        if (state() == State.HELD) {
+            warn(reason);
+        } else if (state == State.LOST && !transport.closing) {
+            registry.warnings.log("cannot renew " + Names.quote(names) + ", so the lock is lost: " + reason);
+        }
+    }
+
+    private void warn(String cause) {
+        if (!warned) {
+            warned = true;
+            registry.warnings.log("the renewal of " + Names.quote(names) + " is failing, and is retried for another "
+                + (deadline() - now()) / Clock.MILLISECOND + " ms: " + cause);
         }
     }
 

@@ -171,7 +171,8 @@ public final class HoldfastClient implements AutoCloseable {
     /**
      * Closes the watches and connections, and stops the client's threads. Waiting and later calls throw
      * {@link IllegalStateException}. A lock that is still held is reported as lost and left to expire, because the
-     * work that it protects may still be running.
+     * work that it protects may still be running. A release that is in flight, or that another thread begins within
+     * 250 ms, has up to 5 seconds to finish first.
      */
     @Override
     public void close() {

@@ -53,6 +53,15 @@ final class Release {
     }
 
     private void finish(boolean workFailed) {
+        hold.registry.releases.incrementAndGet(); // Closing the client waits for this release.
+        try {
+            stopAndSend(workFailed);
+        } finally {
+            hold.registry.releases.decrementAndGet();
+        }
+    }
+
+    private void stopAndSend(boolean workFailed) {
         Hold.State state = hold.stop(Hold.State.RELEASED);
         boolean lost = state == Hold.State.LOST;
         boolean isJob = hold.keepUntil > 0;
@@ -80,9 +89,24 @@ final class Release {
         }
     }
 
+    /** The prefix reports a loss, which the cluster cannot see if its time stood still during an outage. */
+    private String requestId() {
+        return (hold.state() == Hold.State.LOST ? "lost-" : "") + Names.randomId();
+    }
+
     private void send(long end, String outcome, long keep) {
-        // The prefix reports a loss, which the cluster cannot see if its time stood still during an outage.
-        String id = (hold.state() == Hold.State.LOST ? "lost-" : "") + Names.randomId();
+        String id = requestId();
+        try {
+            sendEach(id, end, outcome, keep);
+        } catch (HoldfastException | VirtualMachineError e) {
+            if (Workers.isLocalFailure(e)) { // The caller cannot retry, because a second release does nothing.
+                transport.workers.after(0, Lane.RELEASE, () -> sendEach(id, now() + Call.CLEANUP_TIME, outcome, keep));
+            }
+            throw e;
+        }
+    }
+
+    private void sendEach(String id, long end, String outcome, long keep) {
         long time = now();
         transport.workers.each(Lane.RELEASE, hold.names, name -> {
             Fields body = hold.identify(name).putSeconds("keep", keep);
@@ -142,7 +166,8 @@ final class Release {
     private void releaseAfterPeriod() {
         long rest = hold.keepUntil - now();
         if (rest < hold.earlyTtl) {
-            transport.workers.after(rest, Lane.RELEASE, () -> send(now() + Call.CLEANUP_TIME, null, 0));
+            String id = requestId();
+            transport.workers.after(rest, Lane.RELEASE, () -> sendEach(id, now() + Call.CLEANUP_TIME, null, 0));
         }
     }
 }

@@ -62,23 +62,30 @@ final class WaitLease {
     synchronized void wakeOthers(String current, Response rejection) {
         for (String generation : List.copyOf(sleeping.keySet())) {
             if (!generation.equals(current)) {
-                sleeping.remove(generation).forEach(waiter -> waiter.wakeups.offer(new Wakeup(false, rejection)));
+                sleeping.get(generation).forEach(waiter -> waiter.wakeups.offer(new Wakeup(false, rejection)));
+                sleeping.remove(generation); // This comes last, so that a retry after an error finds the waiters.
             }
         }
     }
 
-    /** After an exception, the waiters repeat their acquires, which report the cause if it persists. */
+    /**
+     * After an exception, the waiters repeat their acquires, which report the cause if it persists. After a shortage
+     * of memory or threads, the worker calls this method again, and the waiters keep their places.
+     */
     private void run() {
         Response rejection = null;
         try {
             rejection = poll();
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
-        } finally {
-            synchronized (this) {
-                polling = false;
-                wakeOthers(null, rejection);
+        } catch (RuntimeException | Error e) {
+            if (e instanceof VirtualMachineError) {
+                throw e;
             }
+        }
+        synchronized (this) {
+            wakeOthers(null, rejection);
+            polling = false;
         }
     }
 
@@ -119,7 +126,8 @@ final class WaitLease {
             if (waiters.containsKey(ticket)) {
                 waiters.get(ticket).wakeups.offer(new Wakeup(true, null));
             } else if (abandoned.containsKey(ticket)) {
-                transport.workers.run(Lane.ABANDON, abandoned.remove(ticket));
+                transport.workers.after(0, Lane.ABANDON, abandoned.get(ticket));
+                abandoned.remove(ticket);
             }
         }
         wakeOthers(response.text("generation"), null);
@@ -147,12 +155,12 @@ final class WaitLease {
             Set<Waiter> group;
             synchronized (WaitLease.this) {
                 transport.checkOpen(action);
+                if (!polling) {
+                    transport.workers.after(0, Lane.UNLIMITED, WaitLease.this::run);
+                    polling = true;
+                }
                 group = sleeping.computeIfAbsent(generation, key -> new HashSet<>());
                 group.add(this);
-                if (!polling) {
-                    polling = true;
-                    transport.workers.run(Lane.UNLIMITED, WaitLease.this::run);
-                }
             }
             try {
                 Wakeup wakeup = wakeups.poll(end - now(), TimeUnit.NANOSECONDS);

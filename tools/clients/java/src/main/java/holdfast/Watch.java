@@ -34,7 +34,7 @@ public final class Watch implements AutoCloseable {
         this.registry = registry;
         follower = new Follower(registry.transport, name, prefix);
         registry.transport.checkOpen(follower.action);
-        task = registry.transport.workers.run(Lane.UNLIMITED, this::run);
+        task = registry.transport.workers.run(Lane.UNLIMITED, () -> Workers.retryLocalFailures(this::run));
         registry.watches.add(this);
     }
 
@@ -49,6 +49,11 @@ public final class Watch implements AutoCloseable {
             closed = true;
         } catch (RuntimeException e) {
             failure = e;
+        } catch (Error e) {
+            if (e instanceof VirtualMachineError) {
+                throw e; // The worker starts the watch again.
+            }
+            failure = new HoldfastException("cannot " + follower.action + ": " + e, 0, e);
         }
         changed.release();
     }

@@ -9,32 +9,34 @@ import java.util.concurrent.CompletionException;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Future;
 import java.util.concurrent.LinkedBlockingQueue;
-import java.util.concurrent.ScheduledThreadPoolExecutor;
+import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
 import java.util.function.Consumer;
 
 /** The daemon threads of a client. They start on demand and exit when idle. */
 final class Workers {
-    private final ScheduledThreadPoolExecutor timer = new ScheduledThreadPoolExecutor(1, Workers::newThread);
+    private static final int ATTEMPTS_MAX = 20;
+
+    volatile ThreadFactory threads = Workers::newThread; // Tests replace it to make a thread start fail.
+
+    private final Timer timer = new Timer(task -> threads.newThread(task));
     private final Map<Lane, ExecutorService> tasks = new EnumMap<>(Lane.class);
     // A task waits for its subtasks, so sharing a bounded pool with them could deadlock.
     private final Map<Lane, ExecutorService> subtasks = new EnumMap<>(Lane.class);
 
     Workers() {
-        timer.setRemoveOnCancelPolicy(true);
-        timer.setRejectedExecutionHandler(new ThreadPoolExecutor.DiscardPolicy());
-        timer.setKeepAliveTime(1, TimeUnit.SECONDS);
-        timer.allowCoreThreadTimeOut(true);
         for (Lane lane : Lane.values()) {
             tasks.put(lane, newPool(lane));
             subtasks.put(lane, newPool(lane));
         }
     }
 
-    private static ExecutorService newPool(Lane lane) {
+    private ExecutorService newPool(Lane lane) {
         var pool = new ThreadPoolExecutor(lane.width(), lane.width(), 1, TimeUnit.SECONDS, new LinkedBlockingQueue<>(),
-            Workers::newThread, (task, closed) -> task.run()); // The requests of a closed client fail immediately.
+            task -> threads.newThread(task),
+            (task, closed) -> task.run()); // The requests of a closed client fail immediately.
         pool.allowCoreThreadTimeOut(true);
         return pool;
     }
@@ -45,17 +47,45 @@ final class Workers {
         return thread;
     }
 
-    /** Schedules a task that never blocks. */
+    /** Schedules a task that never blocks. It is retried if it throws. */
     Future<?> after(long delay, Runnable task) {
-        return timer.schedule(task, delay, TimeUnit.NANOSECONDS);
+        return timer.schedule(delay, task);
     }
 
+    /** Schedules a task that has no caller to report to. It survives a failed thread start and a local failure. */
     Future<?> after(long delay, Lane lane, Runnable task) {
-        return after(delay, () -> run(lane, task));
+        return after(delay, () -> run(lane, () -> retryLocalFailures(task)));
     }
 
+    /** Throws if the task needs a new thread and the JVM cannot start one. */
     Future<?> run(Lane lane, Runnable task) {
         return tasks.get(lane).submit(task);
+    }
+
+    /** Returns whether the cause lies in this process, such as a full heap or a token supplier that has thrown. */
+    static boolean isLocalFailure(Throwable failure) {
+        return failure instanceof VirtualMachineError
+            || failure instanceof HoldfastException e && e.status() == 0 && e.getCause() != null;
+    }
+
+    /** Waits on the same thread between attempts, because scheduling a retry would need memory. */
+    static void retryLocalFailures(Runnable task) {
+        for (int attempt = 1; ; attempt++) {
+            try {
+                task.run();
+                return;
+            } catch (HoldfastException e) {
+                if (!isLocalFailure(e) || attempt >= ATTEMPTS_MAX) {
+                    throw e;
+                }
+            } catch (VirtualMachineError ignored) {
+                // A shortage of memory or threads can last for any time, so these attempts have no limit.
+            }
+            LockSupport.parkNanos(Clock.TICK);
+            if (Thread.currentThread().isInterrupted()) { // The task is cancelled, or the client is closed.
+                return;
+            }
+        }
     }
 
     /** Processes the items concurrently and waits. A loss takes precedence over other failures. */
@@ -66,26 +96,35 @@ final class Workers {
         }
         var results = new ArrayList<CompletableFuture<Void>>();
         for (T item : items) {
-            results.add(CompletableFuture.runAsync(() -> action.accept(item), subtasks.get(lane)));
+            results.add(CompletableFuture.runAsync(() -> action.accept(item), task -> runSubtask(lane, task)));
         }
-        RuntimeException failure = null;
+        Throwable failure = null;
         for (var result : results) {
             try {
                 result.join();
             } catch (CompletionException e) {
                 if (failure == null || e.getCause() instanceof LockLostException) {
-                    failure = e.getCause() instanceof RuntimeException cause ? cause : e;
+                    failure = e.getCause();
                 }
             }
         }
-        if (failure != null) {
-            throw failure;
+        if (failure instanceof Error error) {
+            throw error;
+        } else if (failure != null) {
+            throw failure instanceof RuntimeException e ? e : new CompletionException(failure);
+        }
+    }
+
+    private void runSubtask(Lane lane, Runnable task) {
+        try {
+            subtasks.get(lane).execute(task);
+        } catch (OutOfMemoryError e) { // The JVM cannot start a thread.
+            task.run();
         }
     }
 
     void close() {
-        timer.getQueue().forEach(Runnable::run); // A response in flight must not lose its timeout.
-        timer.shutdownNow();
+        timer.close();
         tasks.values().forEach(ExecutorService::shutdownNow);
         subtasks.values().forEach(ExecutorService::shutdown);
     }
