@@ -1,6 +1,7 @@
 package holdfast;
 
 import static holdfast.Clock.FOREVER;
+import static holdfast.Clock.now;
 
 import java.time.Duration;
 import java.util.Map;
@@ -13,8 +14,12 @@ import java.util.concurrent.locks.Lock;
  * A reentrant {@link Lock} with a fencing token. Threads of all processes wait in one queue. The instances that one
  * client returns for a name share each thread's hold count.
  *
- * <p>In an outage, {@code tryLock} throws {@link UnavailableException}, and {@code lock} continues to wait. Locking
- * again after a loss throws {@link LockLostException} and leaves the hold count unchanged.
+ * <p>In an outage, {@code tryLock} throws {@link UnavailableException}, and {@code lock} continues to wait.
+ *
+ * <p>After a loss, a nested acquire throws {@link LockLostException} and leaves the hold count unchanged. The thread
+ * can acquire the lock again once it has given up each hold, either by {@link #unlock} or by receiving false from
+ * {@link #isHeldByCurrentThread}, as in {@code if (lock.isHeldByCurrentThread()) lock.unlock()}. If it has received
+ * false for only some of its holds, one acquire throws, and the next one requests a new grant.
  */
 public final class FencedLock implements Lock {
     /** Orders an unlock before the next lock in the Java memory model, which network traffic does not. */
@@ -28,6 +33,7 @@ public final class FencedLock implements Lock {
     static final class Entry {
         private final HeldLock lock;
         private long count = 1;
+        private long skippedUnlocks; // How often isHeldByCurrentThread has returned false.
 
         Entry(HeldLock lock) {
             this.lock = lock;
@@ -92,6 +98,7 @@ public final class FencedLock implements Lock {
             client.entries.remove(key());
             FENCE.incrementAndGet();
             entry.lock.release();
+            entry.lock.release.reportLoss(); // A failed acquire may have released the lost lock already.
         }
     }
 
@@ -114,7 +121,11 @@ public final class FencedLock implements Lock {
     /** Returns whether the thread has acquired the lock and has neither released nor lost it. */
     public boolean isHeldByCurrentThread() {
         Entry entry = client.entries.get(key());
-        return entry != null && entry.lock.isHeld();
+        boolean held = entry != null && entry.lock.isHeld();
+        if (entry != null && !held) {
+            entry.skippedUnlocks++;
+        }
+        return held;
     }
 
     private Map.Entry<Thread, String> key() {
@@ -134,10 +145,14 @@ public final class FencedLock implements Lock {
             throw new InterruptedException("cannot acquire \"" + name + "\": the thread was interrupted");
         }
         Entry entry = client.entries.get(key());
-        if (entry == null) {
-            client.entries.put(key(), new Entry(client.lock(name, options.waitFor(Duration.ofNanos(wait)))));
+        if (entry == null || entry.skippedUnlocks >= entry.count) {
+            long rest = entry == null ? wait : releaseLost(entry, wait);
+            client.entries.put(key(), new Entry(client.lock(name, options.waitFor(Duration.ofNanos(rest)))));
             FENCE.incrementAndGet();
             return;
+        }
+        if (entry.skippedUnlocks > 0) { // The thread may use one guard for all of its holds.
+            entry.skippedUnlocks = entry.count;
         }
         LockOptions first = entry.lock.hold.options;
         if (first.shared != options.shared || first.limit != options.limit) {
@@ -146,6 +161,18 @@ public final class FencedLock implements Lock {
         }
         entry.lock.check();
         entry.count++;
+    }
+
+    /** The cluster may still have the lost lock, which would block the thread. Returns the rest of the wait. */
+    private static long releaseLost(Entry entry, long wait) {
+        long began = now();
+        FENCE.incrementAndGet();
+        try {
+            entry.lock.release();
+        } catch (HoldfastException ignored) {
+            // The thread already knows of the loss.
+        }
+        return wait == 0 ? 0 : Math.max(wait - (now() - began), 1);
     }
 
     private void acquireUninterruptibly(long wait) {

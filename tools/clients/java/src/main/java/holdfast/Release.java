@@ -83,7 +83,7 @@ final class Release {
         }
     }
 
-    private void reportLoss() {
+    void reportLoss() {
         if (hold.state() == Hold.State.LOST) {
             hold.check();
         }
