@@ -23,8 +23,13 @@ final class Credentials {
     Credentials(String login, Callable<String> tokens) {
         this.tokens = tokens;
         if (login != null) {
-            header = "Basic " + Base64.getEncoder().encodeToString(login.getBytes(StandardCharsets.UTF_8));
+            header = "Basic " + Base64.getEncoder().encodeToString(trim(login).getBytes(StandardCharsets.UTF_8));
         }
+    }
+
+    /** Removes the byte order mark and the final line break that a value from a secret file can have. */
+    static String trim(String secret) {
+        return secret.replaceAll("\\A\\uFEFF|[\\r\\n]+\\z", "");
     }
 
     static Credentials fromEnvironment() {
@@ -70,10 +75,10 @@ final class Credentials {
         }
         try {
             String token = request(workers).get(timeout, TimeUnit.NANOSECONDS);
-            if (token == null || !token.strip().matches("[!-~]+")) {
+            if (token == null || !trim(token).strip().matches("[!-~]+")) {
                 throw new HoldfastException("invalid access token: expected printable ASCII without spaces", 0, null);
             }
-            known = "Bearer " + token.strip();
+            known = "Bearer " + trim(token).strip();
             header = known;
             return known;
         } catch (ExecutionException e) {

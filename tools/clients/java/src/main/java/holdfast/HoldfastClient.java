@@ -211,9 +211,10 @@ public final class HoldfastClient implements AutoCloseable {
             return this;
         }
 
-        /** Selects basic authentication. */
+        /** Selects basic authentication. A final line break in either value, as from a secret file, is ignored. */
         public Builder basicAuth(String username, String password) {
-            login = Objects.requireNonNull(username, "username") + ":" + Objects.requireNonNull(password, "password");
+            login = Credentials.trim(Objects.requireNonNull(username, "username")) + ":"
+                + Credentials.trim(Objects.requireNonNull(password, "password"));
             return this;
         }
 
