@@ -128,6 +128,13 @@ public final class FencedLock implements Lock {
         return held;
     }
 
+    /** Returns the name, and the calling thread's hold if it has one. */
+    @Override
+    public String toString() {
+        Entry entry = client.entries.get(key());
+        return "FencedLock[name=" + name + (entry == null ? "" : ", count=" + entry.count + ", " + entry.lock) + "]";
+    }
+
     private Map.Entry<Thread, String> key() {
         return Map.entry(Thread.currentThread(), name);
     }

@@ -15,4 +15,10 @@ public final class HeldLock extends Lease {
     public long token() {
         return hold.tokens.get(name());
     }
+
+    /** Returns the name, the fencing token, the owner ID and the state. */
+    @Override
+    public String toString() {
+        return "HeldLock[name=" + name() + ", token=" + token() + ", owner=" + owner() + ", " + hold.state() + "]";
+    }
 }

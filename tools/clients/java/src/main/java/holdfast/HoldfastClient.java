@@ -179,6 +179,13 @@ public final class HoldfastClient implements AutoCloseable {
         registry.close();
     }
 
+    /** Returns the gateways' URLs, and whether the client is closed. It never includes credentials. */
+    @Override
+    public String toString() {
+        List<String> urls = registry.transport.gateways.stream().map(gateway -> gateway.url).toList();
+        return "HoldfastClient[url=" + String.join(",", urls) + (registry.transport.closing ? ", closed]" : "]");
+    }
+
     /** The work of {@link #runOnce}, which may throw {@code E}. */
     @FunctionalInterface
     public interface Job<E extends Exception> {
@@ -246,6 +253,14 @@ public final class HoldfastClient implements AutoCloseable {
             String variable = Credentials.variable("HOLDFAST_CA_FILE");
             var trust = new Trust(caFile != null || variable.isEmpty() ? caFile : Path.of(variable));
             return new HoldfastClient(new Transport(urls, credentials, trust, timeout));
+        }
+
+        /** Returns the settings, without credentials. */
+        @Override
+        public String toString() {
+            // The URL is not validated yet, so it can contain a password or a token.
+            return "HoldfastClient.Builder[url=" + (urls.matches("[^@?#]*") ? urls : "(invalid)")
+                + (caFile == null ? "" : ", caFile=" + caFile) + ", timeout=" + Duration.ofNanos(timeout) + "]";
         }
     }
 }

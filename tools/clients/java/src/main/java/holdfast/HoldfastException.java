@@ -7,7 +7,19 @@ public class HoldfastException extends RuntimeException {
     /** The HTTP status, or 0. */
     private final int status;
 
-    HoldfastException(String message, int status, Throwable cause) {
+    /** Creates an exception without an HTTP status. */
+    public HoldfastException(String message) {
+        super(message);
+        status = 0;
+    }
+
+    /** Creates an exception with a cause, and without an HTTP status. */
+    public HoldfastException(String message, Throwable cause) {
+        this(message, 0, cause);
+    }
+
+    /** Creates an exception with an HTTP status, which may be 0, and a cause, which may be null. */
+    public HoldfastException(String message, int status, Throwable cause) {
         super(message, cause);
         this.status = status;
     }

@@ -4,7 +4,13 @@ package holdfast;
 public final class LockLostException extends HoldfastException {
     private static final long serialVersionUID = 1;
 
-    LockLostException(String name, String reason) {
+    /** Creates an exception with this message, for example in a test of an application. */
+    public LockLostException(String message) {
+        super(message);
+    }
+
+    /** Creates an exception for the lock {@code name}, and the reason why it is lost. */
+    public LockLostException(String name, String reason) {
         super("lost lock \"" + name + "\": " + reason, 0, null);
     }
 }

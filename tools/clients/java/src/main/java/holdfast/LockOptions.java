@@ -84,6 +84,18 @@ public final class LockOptions {
         return new LockOptions(ttl, wait, atLeast, atMost, shared, limit, note, value);
     }
 
+    /** Returns the TTL and the options that are set. */
+    @Override
+    public String toString() {
+        return "LockOptions[ttl=" + Duration.ofNanos(ttl) + describe("waitFor", wait) + describe("atLeast", atLeast)
+            + describe("atMost", atMost) + (shared ? ", shared" : "") + (limit > 0 ? ", limit=" + limit : "")
+            + (note.isEmpty() ? "" : ", note=" + note) + (releaseOnFailure ? ", releaseOnFailure" : "") + "]";
+    }
+
+    private static String describe(String option, long duration) {
+        return duration > 0 ? ", " + option + "=" + Duration.ofNanos(duration) : "";
+    }
+
     static long checkAtLeast(Duration duration) {
         long value = TimeUnit.NANOSECONDS.convert(duration);
         if (value < TTL_MIN || value > TimeUnit.DAYS.toNanos(30)) {

@@ -12,4 +12,10 @@ public final class LockSet extends Lease {
     public Map<String, Long> tokens() {
         return hold.tokens;
     }
+
+    /** Returns the names with their fencing tokens, the owner ID and the state. */
+    @Override
+    public String toString() {
+        return "LockSet[tokens=" + tokens() + ", owner=" + owner() + ", " + hold.state() + "]";
+    }
 }

@@ -9,6 +9,7 @@ import java.util.concurrent.TimeUnit;
 /** Follows a lock or a prefix. Each watch uses a thread and a connection until it is closed. */
 public final class Watch implements AutoCloseable {
     private final Registry registry;
+    private final String subject;
     private final Follower follower;
     private final Future<?> task;
     private final Semaphore changed = new Semaphore(0);
@@ -32,6 +33,7 @@ public final class Watch implements AutoCloseable {
 
     Watch(Registry registry, String name, boolean prefix) {
         this.registry = registry;
+        subject = (prefix ? "prefix=" : "name=") + name;
         follower = new Follower(registry.transport, name, prefix);
         registry.transport.checkOpen(follower.action);
         task = registry.transport.workers.run(Lane.UNLIMITED, () -> Workers.retryLocalFailures(this::run));
@@ -92,5 +94,11 @@ public final class Watch implements AutoCloseable {
         task.cancel(true);
         changed.release();
         registry.watches.remove(this);
+    }
+
+    /** Returns the watched name or prefix, and whether the watch is closed. */
+    @Override
+    public String toString() {
+        return "Watch[" + subject + (closed ? ", closed]" : "]");
     }
 }
