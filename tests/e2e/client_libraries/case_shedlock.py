@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """The ShedLock provider excludes other replicas while a task runs, and reports a lost lock or an outage."""
-# seconds: 35
+# seconds: 40
 # sanitized: no
 import time
 from pathlib import Path
@@ -16,15 +16,29 @@ SHORT_TTL_MS = 6000
 GUIDE_PROGRAM = """
 import holdfast.HoldfastClient;
 import java.time.*;
+import java.util.concurrent.locks.Lock;
 import net.javacrumbs.shedlock.core.*;
 
 class Guide {
-    interface LockRegistry { java.util.concurrent.locks.Lock obtain(Object key); }
+    interface Work<E extends Throwable> { void run() throws E; }
+
+    // As in Spring Integration 7.  With the raw type, a call of executeLocked throws Throwable and does not compile.
+    interface LockRegistry<L extends Lock> {
+        L obtain(Object key);
+
+        default <E extends Throwable> void executeLocked(Object key, Work<E> work) throws E {
+            obtain(key).lock();
+            work.run();
+            obtain(key).unlock();
+        }
+    }
 
     public static void main(String[] args) throws Exception {
         %s
-        provider.lock(new LockConfiguration(Instant.now(), "report", Duration.ofHours(1), Duration.ZERO));
-        assert client.get("shedlock/report").isPresent() : "the provider's lock is not held";
+        var run = provider.lock(new LockConfiguration(Instant.now(), "report", Duration.ofHours(1), Duration.ZERO));
+        assert client.get("shop/report").isPresent() : "the provider's lock is not held";
+        run.get().unlock();
+        registry.executeLocked("c", () -> { assert client.get("shop/c").isPresent() : "the work has no lock"; });
         registry.obtain("a/b").lock();
         assert registry.obtain("a/b").tryLock() : "the registry's lock is not reentrant";
         registry.obtain("a/b").unlock();
@@ -45,6 +59,14 @@ class Replica(Program):
 
     def lock(self, name, result="ok", at_most=LONG_MS, at_least=0, ttl=LONG_MS):
         return self.call(f"lock {name} {at_most} {at_least} {ttl}", result)
+
+    def begin(self, name, at_most=LONG_MS, ttl=LONG_MS, command="begin"):
+        self.call(f"{command} {name} {at_most} 0 {ttl}", "began")
+
+    def expect_overdue(self, name, interrupted=False):
+        warning = self.call("next-log", "WARNING")
+        check(f"shop/{name} has exceeded lockAtMostFor" in warning, f"the warning is {warning!r}")
+        equal("was interrupted" in warning, interrupted, f"whether {warning!r} reports an interrupt")
 
     def wait_free(self, name):
         wait_for(f"{name} to be free", LIMIT_S, lambda: self.lock(name, "") == "ok", 0.25)
@@ -72,20 +94,63 @@ def lock_at_least_for_outlasts_unlock(a, b):
         check(time.monotonic() - began >= at_least / 1000, "the lock was free before lockAtLeastFor")
 
 
-def lock_at_most_for_interrupts_the_task_and_keeps_the_lock(a, b):
-    a.lock("slow", at_most=1)
-    a.call(f"sleep {LONG_MS}", "InterruptedException")
-    a.call(f"extend {LONG_MS} 0", "empty")
-    b.lock("slow", "empty")
+def each_service_needs_its_own_directory(a, b):
+    a.lock("report")
+    b.call("directory ")
+    b.lock("report", "IllegalArgumentException")
+    b.call("directory pay")
+    b.lock("report")
+    b.call("unlock")
+    b.call("directory shop")
     a.call("unlock")
+
+
+def overdue_task_logs_a_warning_and_keeps_the_lock(a, b):
+    a.begin("slow", at_most=1)
+    a.expect_overdue("slow")
+    a.call("sleep 100")
+    b.lock("slow", "empty")
+    a.call(f"extend-active {LONG_MS} 0")
+    a.call("end")
+    equal(a.call("count-log"), "ok 0", "the number of further warnings")
     b.lock("slow")
     b.call("unlock")
 
 
-def unlock_leaves_no_interrupt(a, b):
+def option_interrupts_an_overdue_task_and_keeps_the_lock(a, b):
+    a.begin("slow")
+    a.call("extend-active 1 0")
+    a.call(f"sleep {LONG_MS}", "InterruptedException")
+    a.expect_overdue("slow", interrupted=True)
+    a.call(f"extend-active {LONG_MS} 0", "LockCanNotBeExtendedException")
+    b.lock("slow", "empty")
+    a.call("end")
+    b.lock("slow")
+    b.call("unlock")
+
+
+def thread_that_may_have_moved_on_is_never_interrupted(a, gateway):
+    """The thread takes one lock before a task, one through a wrapper and one within a task, and does other work."""
+    a.lock("before", at_most=1, ttl=SHORT_TTL_MS)
+    a.expect_overdue("before")
+    a.begin("wrapped", at_most=1, ttl=SHORT_TTL_MS, command="begin-wrapped")
+    a.expect_overdue("wrapped")
+    a.begin("unrelated")
+    a.lock("within", at_most=1, ttl=SHORT_TTL_MS)
+    a.expect_overdue("within")
+    for name in "before", "wrapped", "within":
+        break_lock(gateway, name)
+    a.call(f"sleep {SHORT_TTL_MS}")  # The client notices each loss within the TTL.
+    a.call(f"extend {LONG_MS} 0", "empty")
+    a.call("unlock", "LockLostException")
+    a.call("end")
+    a.call("end", "LockLostException")
+
+
+def finished_task_leaves_no_interrupt(a, b):
     for at_most in 0, 300:
-        a.lock("finished", at_most=at_most)
-        a.call("unlock")
+        a.begin("finished", at_most=at_most)
+        a.call("end")
         a.call("sleep 500")
         b.wait_free("finished")
 
@@ -97,18 +162,23 @@ def extend_replaces_the_limits_and_the_handle(a, b):
     a.call(f"extend {LONG_MS} 1500")
     a.call("unlock-previous", "IllegalStateException")
     a.call("extend 1 0")
-    a.call(f"sleep {LONG_MS}", "InterruptedException")
+    a.expect_overdue("extended")
     a.call("unlock")
     b.wait_free("extended")
     check(time.monotonic() - began >= 1.5, "the lock was free before the extended lockAtLeastFor")
 
 
+def break_lock(gateway, name):
+    equal(gateway.post("break", {"lock_id": f"shop/{name}"}).status, 200, f"the status of the break of {name}")
+
+
 def lost_lock_interrupts_the_task(a, gateway):
-    a.lock("broken", ttl=SHORT_TTL_MS)
-    equal(gateway.post("break", {"lock_id": "shop/broken"}).status, 200, "the status of the break")
+    a.begin("broken", ttl=SHORT_TTL_MS)
+    break_lock(gateway, "broken")
     a.call(f"sleep {LONG_MS}", "InterruptedException")
-    a.call(f"extend {LONG_MS} 0", "empty")
-    a.call("unlock", "LockLostException")
+    a.call(f"extend-active {LONG_MS} 0", "LockCanNotBeExtendedException")
+    a.call("end", "LockLostException")
+    a.call("sleep 1")
 
 
 def killed_task_blocks_for_its_ttl_or_minimum(a, b):
@@ -141,10 +211,14 @@ def main(t):
     with Replica([*java, "Commands"], url, "a") as a, Replica([*java, "Commands"], url, "b") as b:
         any_task_name_excludes_until_unlock(a, b)
         lock_at_least_for_outlasts_unlock(a, b)
-        lock_at_most_for_interrupts_the_task_and_keeps_the_lock(a, b)
-        unlock_leaves_no_interrupt(a, b)
+        each_service_needs_its_own_directory(a, b)
+        overdue_task_logs_a_warning_and_keeps_the_lock(a, b)
         extend_replaces_the_limits_and_the_handle(a, b)
         lost_lock_interrupts_the_task(a, gateway)
+        a.call("interrupt true")
+        option_interrupts_an_overdue_task_and_keeps_the_lock(a, b)
+        thread_that_may_have_moved_on_is_never_interrupted(a, gateway)
+        finished_task_leaves_no_interrupt(a, b)
         killed_task_blocks_for_its_ttl_or_minimum(a, b)
         outage_is_an_error(b, gateway)
 
