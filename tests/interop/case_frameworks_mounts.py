@@ -10,6 +10,7 @@ import languages
 from cluster import Skip, check, equal, run_case, wait_for
 from frameworks import FIXTURES, LIMIT_S, Application, kill_group, snippet
 from gateway import PATIENT, Gateway
+from laravel import ARTISAN, TASKS, write_project
 
 SYMFONY = """<?php
 require 'Symfony/Component/Lock/autoload.php';
@@ -36,7 +37,7 @@ def mount_pair(c, name, options):
     return paths
 
 
-def long_run_excludes_until_killed(app, command):
+def long_run_excludes_until_killed(app, command, *other_rivals):
     for holder, rival in "ab", "ba":
         before = app.runs()
         app.long.touch()
@@ -44,8 +45,8 @@ def long_run_excludes_until_killed(app, command):
         app.wait_runs(len(before) + 1)
         if app.name == "background":
             process.check_exit()
-        for late_check in "", "1":
-            output = app.start(rival, command(rival), LATE_CHECK=late_check)
+        for argv in command(rival), *other_rivals:
+            output = app.start(rival, argv)
             output.check_exit()
             check("Exception" not in output.text(), f"{app.name} reports a busy lock as an error: {output.text()}")
         equal(app.runs(), [*before, holder], f"the runs of {app.name} during a long run")
@@ -68,19 +69,22 @@ def run_to_end(app, host, argv):
 
 
 def laravel_runs_once_per_minute(gateway, paths, kind):
-    app, argv = Application(gateway, kind), ["php", str(FIXTURES / "laravel.php"), kind]
+    def at(time):
+        return ["env", f"NOW={time}", *ARTISAN, "schedule:run"]
+
+    app = Application(gateway, kind)
     for host, path in paths.items():
-        (app.root / host / "setup.php").write_text("<?php\n" + snippet("EventMutex", {"/locks/shop": path}))
+        write_project(app.root / host, path, TASKS[kind])
     for host, time in zip("abbaba", ["0:01:00", "0:01:40", "0:02:00", "0:02:59", "0:03:00", "0:02:00"]):
-        run_to_end(app, host, [*argv, time])
+        run_to_end(app, host, at(time))
     equal(app.runs(), list("abb"), f"the runs of Laravel's {kind} in three minutes")
-    minutes = itertools.count(10)
-    long_run_excludes_until_killed(app, lambda host: [*argv, f"0:{next(minutes)}:00"])
+    minutes, unchecked = itertools.count(10), [*ARTISAN, "run-unchecked"]
+    long_run_excludes_until_killed(app, lambda host: at(f"0:{next(minutes)}:00"), unchecked)
 
     before = app.runs()
-    (app.root / "a/setup.php").write_text("<?php\n" + snippet("EventMutex", {"/locks/shop": str(app.root)}))
-    for late_check in "", "1":
-        process = app.start("a", [*argv, "1:00:00"], LATE_CHECK=late_check)
+    write_project(app.root / "a", str(app.root), TASKS[kind])
+    for argv in at("1:00:00"), unchecked:
+        process = app.start("a", argv)
         process.wait(LIMIT_S)
         check("No such file" in process.last_text(), f"Laravel does not report the missing mount: {process.text()}")
     equal(app.runs(), before, "the runs without a mount")
@@ -90,7 +94,7 @@ def main(t):
     t.need_fuse()
     c = t.cluster(1).start()
     gateway = Gateway(c, options=PATIENT).wait_ready()
-    for kind in "callback", "command", "background":
+    for kind in TASKS:
         laravel_runs_once_per_minute(gateway, mount_pair(c, kind, "protect"), kind)
 
     app, paths = Application(gateway, "symfony"), mount_pair(c, "symfony", "protect")
