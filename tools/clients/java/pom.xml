@@ -52,6 +52,35 @@
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
         <version>${compiler.version}</version>
+        <!-- The module descriptor is compiled separately, so that the build also works with Debian's Gson. -->
+        <executions>
+          <execution>
+            <id>gson-module-name</id>
+            <phase>prepare-package</phase>
+            <goals>
+              <goal>compile</goal>
+            </goals>
+            <configuration>
+              <compileSourceRoots>${project.basedir}/src/module/gson</compileSourceRoots>
+              <outputDirectory>${project.build.directory}/gson-module-name</outputDirectory>
+            </configuration>
+          </execution>
+          <execution>
+            <id>module-descriptor</id>
+            <phase>prepare-package</phase>
+            <goals>
+              <goal>compile</goal>
+            </goals>
+            <configuration>
+              <compileSourceRoots>${project.basedir}/src/module/holdfast</compileSourceRoots>
+              <!-- A descriptor at the top of target/classes would move the tests to the module path. -->
+              <multiReleaseOutput>true</multiReleaseOutput>
+              <compilerArgs>
+                <arg>--module-path=${project.build.directory}/gson-module-name</arg>
+              </compilerArgs>
+            </configuration>
+          </execution>
+        </executions>
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
@@ -63,7 +92,7 @@
         <configuration>
           <archive>
             <manifestEntries>
-              <Automatic-Module-Name>holdfast</Automatic-Module-Name>
+              <Multi-Release>true</Multi-Release>
             </manifestEntries>
           </archive>
         </configuration>
