@@ -133,8 +133,12 @@ final class Hold {
 
     /** Stops the renewals, and returns the final state. */
     synchronized State stop(State wanted) {
-        if (state() == State.HELD) {
-            enter(wanted);
+        try {
+            state();
+        } finally { // Even a full heap must not leave a released lock renewing.
+            if (state == State.HELD) {
+                enter(wanted);
+            }
         }
         return state;
     }
