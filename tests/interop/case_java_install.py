@@ -1,14 +1,17 @@
 #!/usr/bin/python3
-"""A Maven project outside the checkout uses the Java client, installed from a checkout, a git URL or a release."""
+"""A Maven project outside the checkout uses the Java client, installed from a checkout, a git URL or a release.
+
+Each of these jars also works on the module path."""
 # seconds: 40
 # sanitized: no
+import shutil
 import zipfile
 from pathlib import Path
 
 from client_drivers import VERSION, build_packages, make_repository
 from cluster import equal, run_case
 from gateway import PATIENT, Gateway
-from java_client import GSON, JAVA, PROJECT, maven, run
+from java_client import GSON, JAVA, JAVAC, PROJECT, maven, run
 
 ARTIFACT = f"holdfast-client-{VERSION}"
 INSTALLED = f"invalid/holdfast/holdfast-client/{VERSION}/{ARTIFACT}"
@@ -51,6 +54,20 @@ def check_dependent_project(repository, url):
     equal(output, "true", f"the output of {project.name}")
 
 
+def check_module_path(repository, url):
+    project = Path(f"{repository}-module")
+    project.mkdir()
+    (project / "module-info.java").write_text("module shop { requires holdfast; requires com.google.gson; }")
+    (project / "Shop.java").write_text("package shop;" + PROGRAM)
+    # The file name gives Debian's Gson the module name of the published jar.
+    modules = f"{repository}/{INSTALLED}.jar:{shutil.copy(GSON, project / 'com.google.gson.jar')}"
+    run([*JAVAC, "-p", modules, "-d", "classes", "module-info.java", "Shop.java"], project)
+    output = run([*JAVA, "-p", f"classes:{modules}", "-m", "shop/shop.Shop"], project, HOLDFAST_URL=url)
+    equal(output, "true", f"the output of {project.name}")
+    descriptor = run([*JAVA, "-p", modules, "--describe-module", "holdfast"], project).splitlines()
+    equal({"exports holdfast", "requires com.google.gson"} - set(descriptor), set(), "lines that the descriptor lacks")
+
+
 def top_level_types(jar):
     with zipfile.ZipFile(jar) as archive:
         names = {Path(name).stem for name in archive.namelist() if name.endswith((".class", ".java"))}
@@ -69,6 +86,7 @@ def main(t):
     types = {path.stem for path in PROJECT.glob("src/main/**/[A-Z]*.java")}
     for origin in "checkout", "git", "release":
         check_dependent_project(root / origin, f"http://{gateway.host}:{gateway.port}")
+        check_module_path(root / origin, f"http://{gateway.host}:{gateway.port}")
         for suffix in ".jar", "-sources.jar":
             equal(top_level_types(root / origin / (INSTALLED + suffix)), types, f"the types in {origin}'s {suffix}")
 

@@ -26,7 +26,7 @@ import java.util.concurrent.ConcurrentHashMap;
  */
 public final class HoldfastClient implements AutoCloseable {
     final Map<Map.Entry<Thread, String>, FencedLock.Entry> entries = new ConcurrentHashMap<>();
-    private final Registry registry;
+    final Registry registry;
 
     private HoldfastClient(Transport transport) {
         registry = new Registry(transport);

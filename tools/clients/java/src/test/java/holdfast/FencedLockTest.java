@@ -7,6 +7,8 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.Callable;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
@@ -46,6 +48,75 @@ class FencedLockTest extends GatewayFixture {
         assertThrows(LockLostException.class, lock::unlock);
         assertThrows(LockLostException.class, lock::unlock);
         assertTrue(lock.tryLock());
+    }
+
+    private void lose(FencedLock lock, int holds) {
+        for (int i = 0; i < holds; i++) {
+            lock.lock();
+        }
+        lock.held().hold.markLost(name, "the test has marked it as lost"); // The cluster still has the lock.
+    }
+
+    private static void unlockIfHeld(FencedLock lock) {
+        if (lock.isHeldByCurrentThread()) {
+            lock.unlock();
+        }
+    }
+
+    @Test
+    void threadLocksAgainAfterGuardedUnlocksOfALostLock() throws Exception {
+        FencedLock lock = client.asLock(name, LONG);
+        List<Callable<Boolean>> acquires = List.of(lock::tryLock, () -> lock.tryLock(1, TimeUnit.HOURS), () -> {
+            lock.lock();
+            return true;
+        }, () -> {
+            lock.lockInterruptibly();
+            return true;
+        });
+        for (var acquire : acquires) {
+            for (int holds = 1; holds <= 3; holds++) {
+                lose(lock, holds);
+                long lostToken = lock.token();
+                for (int i = 0; i < holds; i++) {
+                    unlockIfHeld(lock);
+                }
+                assertTrue(acquire.call());
+                assertTrue(lock.token() > lostToken);
+                unlockIfHeld(lock);
+                assertTrue(client.get(name).isEmpty());
+            }
+        }
+    }
+
+    @Test
+    void everyNestedAcquireReportsALossThatTheThreadHasNotSeen() {
+        FencedLock lock = client.asLock(name, LONG);
+        lose(lock, 1);
+        assertThrows(LockLostException.class, lock::lock);
+        assertThrows(LockLostException.class, lock::tryLock);
+        assertThrows(LockLostException.class, lock::lockInterruptibly);
+        assertThrows(LockLostException.class, lock::unlock);
+    }
+
+    @Test
+    void oneGuardForSeveralHoldsCostsOneAcquire() {
+        FencedLock lock = client.asLock(name, LONG);
+        lose(lock, 3);
+        unlockIfHeld(lock);
+        assertThrows(LockLostException.class, lock::tryLock);
+        assertTrue(lock.tryLock());
+    }
+
+    @Test
+    void acquireAfterALossCompetesWithTheNewHolder() throws Exception {
+        FencedLock lock = client.asLock(name, LONG);
+        lose(lock, 1);
+        breakLock();
+        HeldLock successor = client.lock(name, LONG);
+        unlockIfHeld(lock);
+        assertFalse(lock.tryLock());
+        assertEquals(successor.token(), client.get(name).orElseThrow().token());
+        assertThrows(LockLostException.class, lock::unlock);
     }
 
     @Test
