@@ -105,6 +105,7 @@ final class Call {
         String cause = "timed out";
         for (long left = deadline - now(); left > 0; left = deadline - now()) {
             checkWanted();
+            transport.refreshAddresses();
             int index = (first + failures) % count;
             Gateway gateway = transport.gateways.get(index);
             String authorization = transport.credentials.header(transport.workers, left);

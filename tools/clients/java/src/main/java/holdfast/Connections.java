@@ -1,76 +1,204 @@
 package holdfast;
 
-import java.net.URI;
-import java.net.http.HttpClient;
-import java.net.http.HttpRequest;
-import java.util.Map;
-import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.atomic.AtomicInteger;
-import javax.net.ssl.SSLContext;
-import javax.net.ssl.SSLParameters;
+import static holdfast.Clock.MILLISECOND;
+import static holdfast.Clock.SECOND;
+import static holdfast.Clock.now;
 
-/** A reference-counted HttpClient for one address. Replacing it is the only way to discard its idle connections. */
-final class Connections implements AutoCloseable {
-    final HttpClient http;
-    volatile boolean responded;
+import java.io.IOException;
+import java.net.InetAddress;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.locks.ReentrantLock;
 
-    private final String base;
-    private final Thread selector;
-    private final AtomicInteger references = new AtomicInteger(1);
-    private final Map<String, URI> endpoints = new ConcurrentHashMap<>();
+/** The pool of connections to one host and port. */
+final class Connections {
+    static final int IDLE_COUNT_MAX = 64;
+    static final long IDLE_TIME_MAX = 30 * SECOND; // Below the usual timeouts of NAT devices and load balancers.
+    private static final long CONNECT_MIN = 250 * MILLISECOND; // A shorter attempt could fail for a healthy address.
 
-    Connections(String base, SSLContext context) {
-        this.base = base;
-        // No callback blocks, so running them on the selector thread saves a thread switch for each response.
-        http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).proxy(HttpClient.Builder.NO_PROXY)
-            .executor(Runnable::run).sslContext(context).sslParameters(new SSLParameters()).build();
-        selector = http instanceof AutoCloseable ? null : findSelector();
+    private final String host;
+    private final int port;
+    private final Trust trust;
+    private final Addresses addresses;
+    private final Workers workers;
+    private final long idleTimeMax;
+    private final ReentrantLock mutex = new ReentrantLock();
+    // Guarded by mutex.
+    private final Set<Link> open = new HashSet<>();
+    private final Deque<Link> idle = new ArrayDeque<>(); // The most recently used is first, so that a surplus expires.
+    private long generation;
+    private long sweepAt;
+    private volatile boolean closed;
+
+    /** Uses no TLS if {@code trust} is null. */
+    Connections(String host, int port, Trust trust, Addresses addresses, Workers workers, long idleTimeMax) {
+        this.host = host;
+        this.port = port;
+        this.trust = trust;
+        this.addresses = addresses;
+        this.workers = workers;
+        this.idleTimeMax = idleTimeMax;
     }
 
-    /** Before Java 21, an HttpClient closes only when it is garbage collected or its thread is interrupted. */
-    private Thread findSelector() {
-        String text = http.toString();
-        String name = "HttpClient-" + text.substring(text.lastIndexOf('(') + 1, text.length() - 1) + "-SelectorManager";
-        var threads = new Thread[2 * Thread.activeCount() + 64];
-        for (int i = Thread.enumerate(threads) - 1; i >= 0; i--) {
-            if (threads[i].getName().equals(name)) {
-                return threads[i];
-            }
-        }
-        return null;
-    }
-
-    /** Starts to build a POST, or a GET if the body is null. */
-    HttpRequest.Builder request(String path, String authorization, Fields body) {
-        var request = HttpRequest.newBuilder().header("User-Agent", "holdfast-java/1.0.0");
-        if (authorization != null) {
-            request.header("Authorization", authorization);
-        }
-        if (body == null) {
-            return request.uri(URI.create(base + path));
-        }
-        return request.uri(endpoints.computeIfAbsent(path, key -> URI.create(base + key)))
-            .header("Content-Type", "application/json").POST(HttpRequest.BodyPublishers.ofString(body.toString()));
-    }
-
-    Connections retain() {
-        references.incrementAndGet();
-        return this;
-    }
-
-    @Override
-    public void close() {
-        if (references.decrementAndGet() > 0) {
-            return;
-        }
-        if (selector != null) {
-            selector.interrupt();
-        } else if (http instanceof AutoCloseable) {
+    /** Returns an idle connection that the peer has not closed, or null. The caller must release it. */
+    Link reuse() {
+        while (true) {
+            Link link;
+            mutex.lock();
             try {
-                HttpClient.class.getMethod("shutdownNow").invoke(http);
-            } catch (ReflectiveOperationException e) {
-                throw new AssertionError("a closeable HttpClient has shutdownNow", e);
+                link = idle.pollFirst();
+            } finally {
+                mutex.unlock();
             }
+            if (link == null
+                    || now() - link.idleSince < idleTimeMax && addresses.contains(link.address) && link.isQuiet()) {
+                return link;
+            }
+            remove(link);
+        }
+    }
+
+    /** Connects to the first address that works, by the time {@code end}. The caller must release the result. */
+    Link connect(long end) throws IOException, InterruptedException {
+        checkOpen();
+        List<InetAddress> candidates = addresses.resolve(end);
+        for (int i = 0; ; i++) {
+            boolean last = i == candidates.size() - 1;
+            long time = now();
+            // An address that drops packets must leave time for the others.
+            long connectEnd = last ? end : Math.min(time + Math.max((end - time) / 2, CONNECT_MIN), end);
+            try {
+                return connect(candidates.get(i), connectEnd, end);
+            } catch (IOException e) {
+                if (closed || Thread.currentThread().isInterrupted()) {
+                    throw e;
+                }
+                addresses.demote(candidates.get(i));
+                if (last || now() >= end || Trust.isUntrusted(e)) {
+                    throw e;
+                }
+            }
+        }
+    }
+
+    private Link connect(InetAddress address, long connectEnd, long end) throws IOException {
+        Link link = add(address);
+        boolean connected = false;
+        try {
+            link.connect(port, connectEnd);
+            if (trust != null) {
+                link.startTls(trust.newEngine(host, port), end);
+            }
+            connected = true;
+            return link;
+        } finally {
+            if (!connected) {
+                remove(link);
+            }
+        }
+    }
+
+    private void checkOpen() throws IOException {
+        if (closed) {
+            throw new IOException("the client is closed");
+        }
+    }
+
+    private Link add(InetAddress address) throws IOException {
+        mutex.lock();
+        try {
+            checkOpen();
+            var link = new Link(address, generation);
+            open.add(link);
+            return link;
+        } finally {
+            mutex.unlock();
+        }
+    }
+
+    private void remove(Link link) {
+        mutex.lock();
+        try {
+            open.remove(link);
+            link.close();
+        } finally {
+            mutex.unlock();
+        }
+    }
+
+    /** Keeps a connection for another request if its response is complete, and otherwise closes it. */
+    void release(Link link) {
+        long time = now();
+        mutex.lock();
+        try {
+            if (closed || !link.isReusable() || link.generation != generation || idle.size() >= IDLE_COUNT_MAX) {
+                remove(link);
+                return;
+            }
+            link.idleSince = time;
+            idle.addFirst(link);
+        } finally {
+            mutex.unlock();
+        }
+        sweep(time);
+    }
+
+    /**
+     * Stops reusing the connections of the same generation as one that has failed. One URL can lead to several
+     * gateways, and a retry must be able to reach another. With {@code avoid}, it tries the other addresses first.
+     */
+    void discard(Link failed, boolean avoid) {
+        mutex.lock();
+        try {
+            if (failed.generation == generation) {
+                generation++;
+                idle.forEach(this::remove);
+                idle.clear();
+                if (avoid) {
+                    addresses.demote(failed.address);
+                }
+            }
+        } finally {
+            mutex.unlock();
+        }
+    }
+
+    /** Closes the connections that have been idle for too long, and sets a timer for the next one. */
+    private void sweep(long time) {
+        long due;
+        mutex.lock();
+        try {
+            while (!idle.isEmpty() && time - idle.getLast().idleSince >= idleTimeMax) {
+                remove(idle.removeLast());
+            }
+            if (idle.isEmpty() || time < sweepAt) {
+                return;
+            }
+            due = idle.getLast().idleSince + idleTimeMax;
+            sweepAt = due;
+        } finally {
+            mutex.unlock();
+        }
+        try {
+            workers.after(due - time, () -> sweep(now()));
+        } catch (OutOfMemoryError ignored) {
+            // The timer's thread cannot start. The response must not be lost, and a later request sweeps again.
+        }
+    }
+
+    /** Closes all connections, which also ends the requests in progress. */
+    void close() {
+        mutex.lock();
+        try {
+            closed = true;
+            open.forEach(Link::close);
+            open.clear();
+            idle.clear();
+        } finally {
+            mutex.unlock();
         }
     }
 }

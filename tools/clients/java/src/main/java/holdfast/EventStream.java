@@ -3,48 +3,65 @@ package holdfast;
 import static holdfast.Clock.SECOND;
 import static holdfast.Clock.now;
 
+import java.io.ByteArrayOutputStream;
 import java.io.IOException;
-import java.net.http.HttpResponse;
+import java.net.ProtocolException;
+import java.net.SocketTimeoutException;
 import java.nio.charset.StandardCharsets;
 import java.util.HashSet;
 import java.util.Set;
-import java.util.concurrent.Flow;
-import java.util.concurrent.TimeUnit;
 import java.util.function.Predicate;
 
-/** Collects the names that one event stream reports as changed. */
-final class EventStream implements Flow.Subscriber<String> {
+/** Reads one event stream on the calling thread, and collects the names that it reports as changed. */
+final class EventStream implements AutoCloseable {
     /** In a set of changes, requests a read of all names. */
     static final String EVERYTHING = "";
 
     private static final int BATCH_MAX = 16; // With more changed names, a listing is cheaper.
+    private static final int LINE_MAX = 1 << 20;
     private static final long SILENCE_MAX = 20 * SECOND; // A gateway sends a heartbeat every 15 seconds.
     private static final Set<String> IGNORED = Set.of("renewed", "queued", "refused", "delay_over", "cluster");
     private static final Set<String> NAMED = Set.of("granted", "converted", "ended", "noted", "written", "removed");
 
+    private final Connections connections;
+    private final Link link;
+    private final ResponseParser parser;
+    private final long responseEnd; // The time limit for the headers, or for all of a rejection.
     private final Predicate<String> covers;
     private final Set<String> changes = new HashSet<>();
+    private final ByteArrayOutputStream partial = new ByteArrayOutputStream();
     private long received = now();
     private String kind = "";
     private boolean started;
 
-    EventStream(Predicate<String> covers) {
+    EventStream(Connections connections, Link link, ResponseParser parser, long responseEnd,
+                Predicate<String> covers) {
+        this.connections = connections;
+        this.link = link;
+        this.parser = parser;
+        this.responseEnd = responseEnd;
         this.covers = covers;
     }
 
-    HttpResponse.BodySubscriber<String> subscribe(HttpResponse.ResponseInfo info) {
-        String type = info.headers().firstValue("Content-Type").orElse("");
-        if (info.statusCode() != 200 || !type.startsWith("text/event-stream")) {
-            return new BoundedBody();
+    /** Waits for the gateway's response. Returns it if it is a rejection, or null if the stream has started. */
+    Response open() throws IOException {
+        while (!parser.hasHead()) {
+            if (now() >= responseEnd) {
+                throw new SocketTimeoutException("the request timed out");
+            }
+            link.receive(responseEnd);
         }
-        return HttpResponse.BodySubscribers.fromLineSubscriber(this, stream -> null, StandardCharsets.UTF_8, null);
+        if (parser.status() == 200 && parser.header("content-type").startsWith("text/event-stream")) {
+            split(parser.takeBody());
+            return null;
+        }
+        link.requireResponse(responseEnd);
+        return new Response(parser, now());
     }
 
     /** Waits briefly for changes, and returns those since the last call. */
-    synchronized Set<String> take() throws IOException, InterruptedException {
-        if (changes.isEmpty()) {
-            TimeUnit.NANOSECONDS.timedWait(this, Clock.TICK);
-        }
+    Set<String> take() throws IOException {
+        read(true);
         if (now() - received > SILENCE_MAX) {
             throw new IOException("the event stream was silent for 20 seconds");
         }
@@ -53,13 +70,49 @@ final class EventStream implements Flow.Subscriber<String> {
         return taken;
     }
 
-    @Override
-    public void onSubscribe(Flow.Subscription subscription) {
-        subscription.request(Long.MAX_VALUE);
+    /** Reads the events that have arrived, and throws if the stream has ended. */
+    void poll() throws IOException {
+        read(false);
+    }
+
+    /** Keeps later requests away from the connections to this gateway. */
+    void discard() {
+        connections.discard(link, true);
     }
 
     @Override
-    public synchronized void onNext(String line) {
+    public void close() {
+        connections.release(link);
+    }
+
+    /** Reads for at most one tick, so that a flood of events cannot keep the caller from publishing. */
+    private void read(boolean wait) throws IOException {
+        long end = now() + Clock.TICK;
+        while (!parser.isComplete() && now() < end && link.receive(wait && changes.isEmpty() ? end : 0)) {
+            split(parser.takeBody());
+        }
+        if (parser.isComplete()) {
+            throw new IOException("the gateway closed the event stream");
+        }
+    }
+
+    private void split(byte[] bytes) throws ProtocolException {
+        int start = 0;
+        for (int i = 0; i < bytes.length; i++) {
+            if (bytes[i] == '\n' || bytes[i] == '\r') {
+                partial.write(bytes, start, i - start);
+                accept(partial.toString(StandardCharsets.UTF_8));
+                partial.reset();
+                start = i + 1;
+            }
+        }
+        partial.write(bytes, start, bytes.length - start);
+        if (partial.size() > LINE_MAX) {
+            throw new ProtocolException("a line of the event stream exceeds 1 MiB");
+        }
+    }
+
+    private void accept(String line) {
         received = now();
         if (line.startsWith("event:")) {
             kind = line.substring("event:".length()).strip();
@@ -71,18 +124,7 @@ final class EventStream implements Flow.Subscriber<String> {
             boolean named = !name.isEmpty() && !name.contains("%");
             if (!named || covers.test(name)) {
                 changes.add(named && changes.size() < BATCH_MAX ? name : EVERYTHING);
-                notifyAll();
             }
         }
-    }
-
-    @Override
-    public void onError(Throwable error) {
-        onComplete(); // The future of the response reports the cause.
-    }
-
-    @Override
-    public synchronized void onComplete() {
-        notifyAll();
     }
 }

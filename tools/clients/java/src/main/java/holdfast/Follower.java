@@ -4,14 +4,10 @@ import static holdfast.Clock.SECOND;
 import static holdfast.Clock.now;
 
 import java.io.IOException;
-import java.net.http.HttpResponse;
-import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
-import java.util.concurrent.ExecutionException;
-import java.util.concurrent.Future;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
@@ -30,7 +26,7 @@ final class Follower {
     private final String path;
     private volatile long confirmed;
     private Gateway gateway;
-    private Future<HttpResponse<String>> streamEnd;
+    private EventStream stream;
     private boolean published;
     private long retryAt;
 
@@ -59,13 +55,13 @@ final class Follower {
         long backoff = Call.PAUSE_MIN;
         for (long attempt = 1; ; attempt++) {
             transport.checkOpen(action);
+            transport.refreshAddresses();
             gateway = transport.gateways.get((int) ((first + attempt - 1) % count));
             published = false;
             long began = now();
             Exception failure = follow(publish);
-            if (!published && (Trust.isUntrusted(failure) && transport.trust.reload()
-                    || failure instanceof HoldfastException e && e.status() == 401
-                    && transport.credentials.refresh())) {
+            if (!published && failure instanceof HoldfastException e && e.status() == 401
+                    && transport.credentials.refresh()) {
                 failure = follow(publish);
             }
             started |= published;
@@ -97,12 +93,14 @@ final class Follower {
 
     /** Publishes the states that one gateway reports, and returns why they can no longer be trusted. */
     private Exception follow(Consumer<Watch.State> publish) throws InterruptedException {
-        var stream = new EventStream(changed -> prefix ? changed.startsWith(name) : changed.equals(name));
-        try (Connections connections = gateway.connect()) {
-            var request = connections.request(path, authorization(), null).timeout(Duration.ofNanos(READ_TIMEOUT));
-            streamEnd = connections.http.sendAsync(request.build(), stream::subscribe);
-            confirmed = now();
+        try (EventStream opened = gateway.subscribe(path, authorization(), READ_TIMEOUT, this::covers)) {
+            stream = opened;
             try {
+                Response refusal = stream.open();
+                if (refusal != null) {
+                    throw rejection(refusal);
+                }
+                confirmed = now();
                 Map<String, LockInfo> locks = Map.of();
                 while (true) {
                     Set<String> changes = stream.take();
@@ -115,27 +113,20 @@ final class Follower {
                     }
                 }
             } catch (IOException | HoldfastException e) {
-                gateway.discard(connections, e);
+                Gateway.checkInterrupt();
+                stream.discard();
                 throw e;
-            } finally {
-                streamEnd.cancel(true);
             }
         } catch (IOException | HoldfastException e) {
             return e;
         }
     }
 
-    private void checkContact() throws IOException, InterruptedException {
-        if (streamEnd.isDone()) {
-            try {
-                if (streamEnd.get().body() == null) {
-                    throw new IOException("the gateway closed the event stream");
-                }
-                throw rejection(new Response(streamEnd.get(), now()));
-            } catch (ExecutionException e) {
-                throw e.getCause() instanceof IOException cause ? cause : new IOException(e.getCause());
-            }
-        }
+    private boolean covers(String changed) {
+        return prefix ? changed.startsWith(name) : changed.equals(name);
+    }
+
+    private void checkContact() throws IOException {
         if (isStale()) {
             throw new IOException(UNCONFIRMED);
         }
@@ -151,10 +142,12 @@ final class Follower {
     }
 
     private Response get(String target) throws IOException, InterruptedException {
+        transport.refreshAddresses();
         Response response = gateway.exchange(target, authorization(), null, READ_TIMEOUT);
         if (response.status == 401 && transport.credentials.refresh()) {
             response = gateway.exchange(target, authorization(), null, READ_TIMEOUT);
         }
+        stream.poll();
         checkContact();
         if (response.status != 200 && !response.isProblem("free")) {
             throw rejection(response);

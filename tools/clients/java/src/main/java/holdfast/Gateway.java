@@ -1,191 +1,168 @@
 package holdfast;
 
-import static holdfast.Clock.MILLISECOND;
 import static holdfast.Clock.SECOND;
 import static holdfast.Clock.now;
 
 import java.io.IOException;
-import java.io.UncheckedIOException;
-import java.net.ConnectException;
-import java.net.InetAddress;
+import java.net.SocketTimeoutException;
 import java.net.URI;
-import java.net.UnknownHostException;
-import java.net.http.HttpClient;
-import java.net.http.HttpConnectTimeoutException;
-import java.net.http.HttpRequest;
-import java.net.http.HttpResponse;
-import java.net.http.HttpTimeoutException;
-import java.time.Duration;
-import java.util.concurrent.ExecutionException;
-import java.util.concurrent.Future;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.TimeoutException;
-import java.util.concurrent.locks.ReentrantLock;
+import java.nio.charset.StandardCharsets;
+import java.util.Arrays;
+import java.util.function.Predicate;
 
-/** Sends single requests to one gateway URL, and replaces its connections after a failure. */
+/** Sends single requests to one gateway URL, on the calling thread. */
 final class Gateway {
-    private static final long IDLE_MAX = 30 * SECOND; // Below the usual timeouts of NAT devices and load balancers.
     private static final long PROBE_INTERVAL = 2 * SECOND;
 
     final String url;
+    final Addresses addresses;
 
-    private final URI uri;
     private final Trust trust;
-    private final Workers workers;
-    private final ReentrantLock mutex = new ReentrantLock();
-    private Connections current;
-    private long lastUse;
-    private int address;
-    private boolean closed;
+    private final Connections connections;
+    private final String basePath;
+    private final String commonHeaders;
 
     Gateway(String text, Trust trust, Workers workers) {
         this.trust = trust;
-        this.workers = workers;
         url = text.strip().replaceAll("/+$", "");
-        uri = url.matches("https?://[^?#\\s]+") ? URI.create(url) : null;
+        URI uri = url.matches("https?://[^?#\\s]+") ? URI.create(URI.create(url).toASCIIString()) : null;
         if (uri == null || uri.getHost() == null || uri.getPort() > 65_535) {
             throw new IllegalArgumentException("invalid gateway URL \"" + url
                 + "\": expected http://HOST:PORT or https://HOST:PORT, without underscores in HOST");
         }
-    }
-
-    /** Returns a reference that the caller must close. */
-    Connections connect() throws IOException {
-        long time = now();
-        mutex.lock();
-        try {
-            if (closed) {
-                throw new IOException("the client is closed");
-            }
-            if (time - lastUse > IDLE_MAX) {
-                discard(current, null);
-            }
-            if (current == null) {
-                current = new Connections(base(), trust.forHost(uri.getHost()));
-            }
-            lastUse = time;
-            return current.retain();
-        } catch (UncheckedIOException e) {
-            throw e.getCause();
-        } finally {
-            mutex.unlock();
-        }
-    }
-
-    /** HttpClient connects only to the first address of a name, so the others need a URL of their own. */
-    private String base() throws UnknownHostException {
-        if (address > 0) {
-            InetAddress[] addresses = InetAddress.getAllByName(uri.getHost());
-            address %= addresses.length;
-            if (address > 0) {
-                String host = addresses[address].getHostAddress();
-                return uri.getScheme() + "://" + (host.contains(":") ? "[" + host + "]" : host)
-                    + (uri.getPort() < 0 ? "" : ":" + uri.getPort()) + uri.getRawPath();
-            }
-        }
-        return url;
-    }
-
-    /** One URL can lead to several gateways, and a retry must be able to reach another. */
-    void discard(Connections failed, Throwable cause) {
-        mutex.lock();
-        try {
-            if (failed != null && failed == current) {
-                current = null;
-                failed.close();
-                if (cause instanceof ConnectException || cause instanceof HttpConnectTimeoutException) {
-                    address++;
-                } else if (!failed.responded && !Trust.isUntrusted(cause)) {
-                    address = 0; // A proxy may accept only requests that name the host.
-                }
-            }
-        } finally {
-            mutex.unlock();
-        }
+        boolean secure = uri.getScheme().equals("https");
+        int defaultPort = secure ? 443 : 80;
+        int port = uri.getPort() < 0 ? defaultPort : uri.getPort();
+        String host = uri.getHost().replace("[", "").replace("]", "");
+        addresses = Addresses.of(host);
+        connections = new Connections(host, port, secure ? trust : null, addresses, workers, Connections.IDLE_TIME_MAX);
+        basePath = uri.getRawPath();
+        commonHeaders = "Host: " + uri.getHost() + (port == defaultPort ? "" : ":" + port)
+            + "\r\nUser-Agent: holdfast-java/1.0.0\r\n";
     }
 
     void close() {
-        mutex.lock();
-        try {
-            closed = true;
-            discard(current, null);
-        } finally {
-            mutex.unlock();
-        }
+        connections.close();
     }
 
-    /** Resends a request if the peer may have closed an idle connection, or if the CA may have been rotated. */
+    /**
+     * Sends a POST, or a GET if the body is null. It sends the request again if the peer may have closed an idle
+     * connection. The first one may have taken effect, so the response is then marked as retried.
+     */
     Response exchange(String path, String authorization, Fields body, long timeout)
             throws IOException, InterruptedException {
         long end = now() + timeout;
-        boolean resent = false;
-        boolean reloaded = false;
-        while (true) {
-            Connections connections = connect();
-            boolean mayResend = connections.responded && !resent;
-            try (connections) {
-                boolean silent = body != null && body.has("wait") && !body.has("wait_id");
-                Response response = send(connections.http, connections.request(path, authorization, body), end, silent);
-                int status = response.status;
-                if (status >= 500 || status == 408 || path.equals(WaitLease.PATH) && (status == 404 || status == 405)) {
-                    discard(connections, null);
-                }
-                connections.responded = true;
-                if (status != 408 || !mayResend) {
-                    response.retried = resent;
+        byte[] request = encode(path, authorization, body);
+        boolean silent = body != null && body.has("wait") && !body.has("wait_id");
+        checkInterrupt();
+        Link idle = connections.reuse();
+        if (idle != null) {
+            try {
+                Response response = send(idle, path, request, end, silent);
+                if (response.status != 408) {
                     return response;
                 }
             } catch (IOException e) {
-                discard(connections, e);
-                if (Trust.isUntrusted(e) && !reloaded && trust.reload()) {
-                    reloaded = true;
-                    continue;
-                }
-                if (!mayResend || e instanceof HttpTimeoutException) {
+                if (e instanceof SocketTimeoutException || now() >= end) {
                     throw e;
                 }
             }
-            resent = true;
+        }
+        Response response = send(connect(end), path, request, end, silent);
+        response.retried = idle != null;
+        return response;
+    }
+
+    /** Requests an event stream, without waiting for the response. The caller must close the result. */
+    EventStream subscribe(String path, String authorization, long timeout, Predicate<String> covers)
+            throws IOException, InterruptedException {
+        long end = now() + timeout;
+        Link link = connect(end); // An idle connection could be stale, which a watch would report as an outage.
+        EventStream stream = null;
+        try {
+            stream = new EventStream(connections, link, link.send(encode(path, authorization, null), end), end, covers);
+            return stream;
+        } finally {
+            if (stream == null) {
+                connections.release(link);
+            }
         }
     }
 
-    private Response send(HttpClient http, HttpRequest.Builder builder, long end, boolean silent)
+    /** An interrupt surfaces as an IOException of the socket, and must not count as a failure of the gateway. */
+    static void checkInterrupt() throws InterruptedException {
+        if (Thread.interrupted()) {
+            throw new InterruptedException("the request to the gateway was interrupted");
+        }
+    }
+
+    /** Connects a second time if the certificate is not trusted, because the CA may have been rotated. */
+    private Link connect(long end) throws IOException, InterruptedException {
+        for (boolean reloaded = false; ; reloaded = true) {
+            try {
+                return connections.connect(Math.min(end, now() + Call.ATTEMPT_MAX)); // A request can wait for an hour.
+            } catch (IOException e) {
+                checkInterrupt();
+                if (reloaded || !Trust.isUntrusted(e) || !trust.reload()) {
+                    throw e;
+                }
+            }
+        }
+    }
+
+    private byte[] encode(String path, String authorization, Fields body) {
+        byte[] content = body == null ? new byte[0] : body.toString().getBytes(StandardCharsets.UTF_8);
+        var text = new StringBuilder(256).append(body == null ? "GET " : "POST ").append(basePath).append(path)
+            .append(" HTTP/1.1\r\n").append(commonHeaders);
+        if (authorization != null) {
+            text.append("Authorization: ").append(authorization).append("\r\n");
+        }
+        if (body != null) {
+            text.append("Content-Type: application/json\r\nContent-Length: ").append(content.length).append("\r\n");
+        }
+        byte[] head = text.append("\r\n").toString().getBytes(StandardCharsets.US_ASCII);
+        byte[] request = Arrays.copyOf(head, head.length + content.length);
+        System.arraycopy(content, 0, request, head.length, content.length);
+        return request;
+    }
+
+    private Response send(Link link, String path, byte[] request, long end, boolean silent)
             throws IOException, InterruptedException {
-        long sent = now();
-        long timeout = Math.max(end - sent, MILLISECOND);
-        HttpRequest request = builder.timeout(Duration.ofNanos(timeout)).build();
-        var body = new BoundedBody();
-        Future<?> timer = workers.after(timeout, () -> body.abort(new HttpTimeoutException("response timed out")));
         try {
-            HttpResponse.BodyHandler<String> handler = info -> body;
-            return new Response(silent ? probe(http.sendAsync(request, handler)) : http.send(request, handler), sent);
+            long sent = now();
+            ResponseParser parser = link.send(request, Math.min(end, sent + Call.ATTEMPT_MAX));
+            if (silent) {
+                probe(link, end);
+            }
+            link.requireResponse(end);
+            int status = parser.status();
+            if (status >= 500 || status == 408 || path.equals(WaitLease.PATH) && (status == 404 || status == 405)) {
+                connections.discard(link, status != 408);
+            }
+            return new Response(parser, sent);
+        } catch (IOException e) {
+            checkInterrupt();
+            connections.discard(link, e instanceof SocketTimeoutException);
+            throw e;
         } finally {
-            timer.cancel(false);
+            connections.release(link); // Without a response, this disconnects, which cancels a wait.
         }
     }
 
     /** An acquire that waits without a wait lease is silent, so readiness probes detect a frozen gateway. */
-    private <T> T probe(Future<T> pending) throws IOException, InterruptedException {
-        try {
-            int missed = 0;
-            while (missed < 2 || pending.isDone()) {
-                try {
-                    return pending.get(PROBE_INTERVAL, TimeUnit.NANOSECONDS);
-                } catch (TimeoutException e) {
-                    missed = isReady() ? 0 : missed + 1;
-                }
+    private void probe(Link link, long end) throws IOException, InterruptedException {
+        int missed = 0;
+        while (!link.awaitResponse(missed < 2 ? Math.min(now() + PROBE_INTERVAL, end) : 0) && now() < end) {
+            if (missed == 2) {
+                throw new SocketTimeoutException("the gateway failed two readiness probes");
             }
-            throw new HttpTimeoutException("the gateway failed two readiness probes");
-        } catch (ExecutionException e) {
-            throw e.getCause() instanceof IOException cause ? cause : new IOException(e.getCause());
-        } finally {
-            pending.cancel(true); // Disconnecting cancels the wait.
+            missed = isReady(Math.min(PROBE_INTERVAL, end - now())) ? 0 : missed + 1;
         }
     }
 
-    private boolean isReady() throws InterruptedException {
+    private boolean isReady(long timeout) throws InterruptedException {
         try {
-            return exchange("/readyz", null, null, PROBE_INTERVAL).status < 500;
+            return exchange("/readyz", null, null, timeout).status < 500;
         } catch (IOException e) {
             return false;
         }

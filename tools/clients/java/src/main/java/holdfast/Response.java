@@ -3,7 +3,7 @@ package holdfast;
 import static holdfast.Clock.MILLISECOND;
 import static holdfast.Clock.SECOND;
 
-import java.net.http.HttpResponse;
+import java.nio.charset.StandardCharsets;
 
 /** A gateway's response. */
 final class Response extends Fields {
@@ -13,12 +13,12 @@ final class Response extends Fields {
     /** An earlier attempt may have taken effect. */
     boolean retried;
 
-    Response(HttpResponse<String> response, long sent) {
-        super(parse(response.body()));
+    Response(ResponseParser response, long sent) {
+        super(parse(new String(response.takeBody(), StandardCharsets.UTF_8)));
         this.sent = sent;
-        status = response.statusCode();
-        String seconds = response.headers().firstValue("Retry-After").orElse(null);
-        retryAfter = seconds != null && seconds.matches("\\d{1,5}") ? Long.parseLong(seconds) * SECOND : 0;
+        status = response.status();
+        String seconds = response.header("retry-after");
+        retryAfter = !seconds.isEmpty() && seconds.matches("\\d{1,5}") ? Long.parseLong(seconds) * SECOND : 0;
     }
 
     boolean isProblem(String type) {

@@ -49,6 +49,12 @@ final class Transport {
         }
     }
 
+    /** Looks up the names of all gateways, because a failover during a DNS outage needs those that are not in use. */
+    void refreshAddresses() {
+        long time = Clock.now();
+        gateways.forEach(gateway -> gateway.addresses.refresh(time));
+    }
+
     void close() {
         closed = true;
         gateways.forEach(Gateway::close);

@@ -1,27 +1,29 @@
 package holdfast;
 
+import java.io.ByteArrayInputStream;
 import java.io.IOException;
-import java.io.InputStream;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
 import java.security.KeyStore;
 import java.security.NoSuchAlgorithmException;
-import java.security.SecureRandom;
 import java.security.cert.CertificateException;
 import java.security.cert.CertificateFactory;
-import javax.net.ssl.KeyManager;
+import java.util.List;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import javax.net.ssl.SNIHostName;
 import javax.net.ssl.SSLContext;
-import javax.net.ssl.SSLContextSpi;
 import javax.net.ssl.SSLEngine;
-import javax.net.ssl.SSLServerSocketFactory;
-import javax.net.ssl.SSLSessionContext;
-import javax.net.ssl.SSLSocketFactory;
-import javax.net.ssl.TrustManager;
 import javax.net.ssl.TrustManagerFactory;
 
 /** The CAs that a client trusts. */
 final class Trust {
+    // A byte order mark can precede a block. A block without its end also matches, so that it causes an error.
+    private static final Pattern CERTIFICATE = Pattern.compile(
+        "(?m)^(?:\\xef\\xbb\\xbf)?(-----BEGIN ((?:X509 )?CERTIFICATE|PKCS7)-----[^-]*(?:-----END \\2-----)?)");
+
     private final Path file;
     private volatile SSLContext context;
 
@@ -53,10 +55,9 @@ final class Trust {
     private SSLContext load() throws IOException, GeneralSecurityException {
         var store = KeyStore.getInstance(KeyStore.getDefaultType());
         store.load(null, null);
-        try (InputStream input = Files.newInputStream(file)) {
-            for (var certificate : CertificateFactory.getInstance("X.509").generateCertificates(input)) {
-                store.setCertificateEntry("ca" + store.size(), certificate);
-            }
+        var input = new ByteArrayInputStream(certificateBlocks(Files.readAllBytes(file)));
+        for (var certificate : CertificateFactory.getInstance("X.509").generateCertificates(input)) {
+            store.setCertificateEntry("ca" + store.size(), certificate);
         }
         if (store.size() == 0) {
             throw new CertificateException("no PEM certificates");
@@ -68,6 +69,14 @@ final class Trust {
         return loaded;
     }
 
+    /** Omits the other blocks of a PEM file, such as a CRL or a key, which the JDK rejects. DER stays as it is. */
+    private static byte[] certificateBlocks(byte[] content) {
+        String text = new String(content, StandardCharsets.ISO_8859_1);
+        String blocks = CERTIFICATE.matcher(text).results().map(block -> block.group(1) + "\n")
+            .collect(Collectors.joining());
+        return blocks.isEmpty() ? content : blocks.getBytes(StandardCharsets.ISO_8859_1);
+    }
+
     private SSLContext current() {
         try {
             return file == null ? SSLContext.getDefault() : context;
@@ -76,52 +85,17 @@ final class Trust {
         }
     }
 
-    /** Returns a context that verifies {@code host}, even if a request names one of its addresses instead. */
-    SSLContext forHost(String host) {
-        return new SSLContext(new HostContext(host), null, "TLS") { };
-    }
-
-    /** Delegates on demand, so that plain HTTP does not pay for the slow initialization of TLS. */
-    private final class HostContext extends SSLContextSpi {
-        private final String host;
-
-        HostContext(String host) {
-            this.host = host.replace("[", "").replace("]", "");
+    /** Returns an engine that verifies the certificate against {@code host}, which is a DNS name or an IP address. */
+    SSLEngine newEngine(String host, int port) {
+        String name = host.endsWith(".") ? host.substring(0, host.length() - 1) : host;
+        SSLEngine engine = current().createSSLEngine(name, port);
+        engine.setUseClientMode(true);
+        var parameters = engine.getSSLParameters();
+        parameters.setEndpointIdentificationAlgorithm("HTTPS");
+        if (!Addresses.isLiteral(name)) { // By default, the JDK sends no SNI for a name without a dot.
+            parameters.setServerNames(List.of(new SNIHostName(name)));
         }
-
-        @Override
-        protected SSLEngine engineCreateSSLEngine(String address, int port) {
-            return current().createSSLEngine(host, port);
-        }
-
-        @Override
-        protected SSLEngine engineCreateSSLEngine() {
-            return engineCreateSSLEngine(host, -1);
-        }
-
-        @Override
-        protected void engineInit(KeyManager[] keys, TrustManager[] managers, SecureRandom random) {
-            throw new UnsupportedOperationException("the context is already initialized");
-        }
-
-        @Override
-        protected SSLSocketFactory engineGetSocketFactory() {
-            return current().getSocketFactory();
-        }
-
-        @Override
-        protected SSLServerSocketFactory engineGetServerSocketFactory() {
-            return current().getServerSocketFactory();
-        }
-
-        @Override
-        protected SSLSessionContext engineGetServerSessionContext() {
-            return current().getServerSessionContext();
-        }
-
-        @Override
-        protected SSLSessionContext engineGetClientSessionContext() {
-            return current().getClientSessionContext();
-        }
+        engine.setSSLParameters(parameters);
+        return engine;
     }
 }

@@ -4,7 +4,6 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import java.io.IOException;
-import java.net.http.HttpResponse;
 import java.time.Duration;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutionException;
@@ -65,10 +64,13 @@ abstract class GatewayFixture {
         }
     }
 
-    static HttpResponse<byte[]> post(String path, String body) throws IOException, InterruptedException {
-        try (var connections = new Connections(URL, new Trust(null).forHost("localhost"))) {
-            var request = connections.request(path, null, new Fields(Fields.parse(body))).build();
-            return connections.http.send(request, HttpResponse.BodyHandlers.ofByteArray());
+    /** Sends one request to the gateway, and returns the status of the response. */
+    static int post(String path, String body) throws IOException, InterruptedException {
+        var transport = new Transport(URL, new Credentials(null, null), new Trust(null), Clock.FOREVER);
+        try {
+            return transport.gateways.get(0).exchange(path, null, new Fields(Fields.parse(body)), Clock.FOREVER).status;
+        } finally {
+            transport.close();
         }
     }
 
@@ -77,6 +79,6 @@ abstract class GatewayFixture {
     }
 
     void breakLock() throws Exception {
-        assertEquals(200, post("/locks/break", new Fields().put("lock_id", name).toString()).statusCode());
+        assertEquals(200, post("/locks/break", new Fields().put("lock_id", name).toString()));
     }
 }

@@ -33,7 +33,7 @@ class RacingGrantTest extends GatewayFixture {
                     post(Release.PATH, body);
                 }
                 if (isAcquire != reorder && granted.getCount() > 0
-                        && post(Acquisition.ONE, delayed).statusCode() == 200) {
+                        && post(Acquisition.ONE, delayed) == 200) {
                     granted.countDown();
                 }
             } catch (InterruptedException e) {

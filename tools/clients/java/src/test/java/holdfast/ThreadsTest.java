@@ -18,7 +18,7 @@ class ThreadsTest extends GatewayFixture {
     private static List<Thread> clientThreads() {
         var threads = new Thread[2 * Thread.activeCount() + 64];
         return Arrays.stream(threads, 0, Thread.enumerate(threads))
-            .filter(thread -> thread.getName().matches("holdfast|HttpClient.*")).toList();
+            .filter(thread -> thread.getName().equals("holdfast")).toList();
     }
 
     @Test
