@@ -17,7 +17,12 @@ function now() {
   let monotonic = performance.now();
   const wall = Date.now();
   if (monotonic - checkedMonotonic > UPTIME_MS || Math.abs(wall - checkedWall) > UPTIME_MS) {
-    const uptime = os.uptime();
+    let uptime = -Infinity;
+    try {
+      uptime = os.uptime();
+    } catch (error) { // Reading it can need a file descriptor.  The next reading detects a suspend.
+      if (clockOffset === -Infinity) throw error;
+    }
     checkedMonotonic = monotonic = performance.now();
     checkedWall = wall;
     clockOffset = Math.max(clockOffset, uptime - monotonic / 1000);

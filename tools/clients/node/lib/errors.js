@@ -13,8 +13,14 @@ class LockBusyError extends HoldfastError {}
 class LockLostError extends HoldfastError {}
 class UnavailableError extends HoldfastError {}
 
-/** @param {unknown} error */
-const messageOf = (error) => (error instanceof Error && error.message) || String(Object(error).code || error);
+/** @param {unknown} error Any value that a function of the application has thrown. */
+function messageOf(error) {
+  try {
+    return String((error instanceof Error && error.message) || Object(error).code || error);
+  } catch {
+    return "an error that cannot be converted to a string";
+  }
+}
 
 /**
  * Throws unless `options` is an object with only `known` keys.  A misspelled option would otherwise be ignored.

@@ -332,19 +332,25 @@ class Lease {
 
   /** Checks the deadline and starts a renewal that is due.  The timer keeps the process alive. */
   _tick() {
-    clearTimeout(this._timer);
-    const left = this._remaining(), time = now();
-    if (!left) return;
-    if (time >= this._renewAt) {
-      this._renewAt = Infinity;
-      this._serialize(() => this._keepAlive());
+    let pause = TICK;
+    try {
+      const left = this._remaining(), time = now();
+      if (left && time >= this._renewAt) {
+        this._serialize(() => this._keepAlive());
+        this._renewAt = Infinity;
+      }
+      pause = Math.min(left, TICK, this._renewAt - time);
+    } catch (error) { // The next tick tries again.
+      this._renewalError = messageOf(error);
     }
-    this._timer = setTimeout(() => this._tick(), Math.min(left, TICK, this._renewAt - time) * 1000);
+    const previous = this._timer;
+    if (!this._outcome) this._timer = setTimeout(() => this._tick(), pause * 1000);
+    clearTimeout(previous);
   }
 
   async _keepAlive() {
-    const ttl = this._renewalTtl();
     try {
+      const ttl = this._renewalTtl();
       await finishAll(this._holds.map(async (hold, index) => {
         const failed = `cannot renew "${hold.lock_id}"`, end = this._deadlines[index];
         // Repeating the note corrects the effect of a delayed request.  An older gateway rejects the field.
@@ -358,6 +364,7 @@ class Lease {
       // The lease outlives an error such as 401, so the renewals continue.
       this._renewalError = messageOf(error);
     }
+    this._renewAt = -Infinity; // If _schedule() throws, the next tick starts a renewal.
     this._schedule();
   }
 }

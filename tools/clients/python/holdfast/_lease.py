@@ -177,18 +177,26 @@ class Lease:
 
     def renew_after(self, delay: float) -> None:
         """Schedule a renewal on the lease's loop.  Unlike a task, a timer survives code that cancels all tasks."""
-        def start() -> None:
-            if not self.released:
+        previous, self._timer = self._timer, self.registry.loop.call_later(delay, self._on_timer, context=self._context)
+        if previous:
+            previous.cancel()
+
+    def _on_timer(self) -> None:
+        """Start a renewal.  Both its start and its end set the next timer, so one error cannot stop the renewals."""
+        try:
+            if not self.released and (self.task is None or self.task.done()):
                 self.task = spawn(self._renew_all())
-                self.task.add_done_callback(finished)
+                self.task.add_done_callback(self._schedule)
+        finally:
+            self._schedule()
 
-        def finished(_: object) -> None:
-            if left := self.remaining():
-                self.renew_after(self._pause(left))
-            elif not self.released:  # The other members of a lost set need a release at exit until they expire.
-                self._timer = self.registry.loop.call_later(self.ttl, self.registry.leases.discard, self)
-
-        self._timer = self.registry.loop.call_later(delay, start, context=self._context)
+    def _schedule(self, _: object = None) -> None:
+        if left := self.remaining():
+            self.renew_after(self._pause(left))
+        elif not self.released:  # The other members of a lost set need a release at exit until they expire.
+            if self._timer:
+                self._timer.cancel()
+            self._timer = self.registry.loop.call_later(self.ttl, self.registry.leases.discard, self)
 
     def renewal_kind(self) -> str:
         """Return the kind of renewal requests.  Slow attempts for long leases must not delay short leases."""
@@ -213,6 +221,8 @@ class Lease:
                 self._renewal_error = "no response"
             except Error as error:  # The lease outlives an error such as 401, so renewals continue.
                 self._renewal_error = str(error)
+            except Exception as error:
+                self._renewal_error = repr(error)
 
     async def _send_renewal(self, failed: str, name: str, fields: dict[str, Any], timeout: float) -> Response:
         request = Request("/locks/renew", {**self._hold(name), **fields}, self.renewal_kind(), self.check)

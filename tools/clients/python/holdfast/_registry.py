@@ -3,7 +3,6 @@ from __future__ import annotations
 
 import asyncio
 import atexit
-import contextlib
 import math
 import sys
 import time
@@ -19,6 +18,7 @@ if TYPE_CHECKING:
     from ._wait import WaitLeases
 
 _SWEEP = 5.0  # Interval at which idle connections are checked.
+_RETRY = 0.05  # Delay after an error in scheduling the first renewals.
 _CALLS = 32  # Most concurrent calls of one kind by one client.
 _CONNECTIONS = 64  # Most concurrent requests of one kind at one gateway, by all clients.
 
@@ -70,16 +70,20 @@ class Registry:
 
     def _set_timer(self, due: float) -> None:
         if due < self._timer_due:
-            if self._timer:
-                self._timer.cancel()
-            self._timer, self._timer_due = self.loop.call_later(due - time.monotonic(), self._on_timer), due
+            previous, self._timer = self._timer, self.loop.call_later(due - time.monotonic(), self._on_timer)
+            self._timer_due = due
+            if previous:
+                previous.cancel()
 
     def _on_timer(self) -> None:
         self._timer_due = math.inf
-        with contextlib.suppress(KeyError):  # Another thread can remove the last lease.
-            while self.unscheduled:
-                lease, due = self.unscheduled.popitem()
+        try:
+            for lease, due in self.unscheduled.copy().items():  # Other threads add and remove leases.
                 lease.renew_after(due - time.monotonic())
+                self.unscheduled.pop(lease, None)
+        except BaseException:
+            self._set_timer(time.monotonic() + _RETRY)
+            raise
 
     async def _until_shutdown(self) -> AsyncGenerator[None, None]:
         """asyncio.run() closes generators after all tasks have finished, so a task's cleanup still has its locks."""
@@ -93,8 +97,10 @@ class Registry:
                 _registries.pop((pid, self.loop), None)
 
     def _sweep(self) -> None:
-        self.pool.expire()
         self.loop.call_later(_SWEEP, self._sweep)
+        if self.unscheduled:  # An error may have prevented their timer from being set.
+            self._set_timer(time.monotonic())
+        self.pool.expire()
 
 
 async def _current() -> Registry:

@@ -54,6 +54,18 @@ def _new_loop(pid: int) -> asyncio.AbstractEventLoop:
     return asyncio.SelectorEventLoop(Selector())
 
 
+def _run(loop: asyncio.AbstractEventLoop) -> None:
+    """Run the loop, and resume it after an error, because the renewals of all locks depend on it.
+
+    asyncio lets some errors escape: those of poll() and of a log handler, and a SystemExit from any callback.
+    """
+    while not sys.is_finalizing():
+        try:
+            loop.run_forever()
+        except (Exception, SystemExit, KeyboardInterrupt):
+            time.sleep(0.01)  # The error can persist.
+
+
 def submit(work: Coroutine[Any, Any, T], done: Callable[[asyncio.Future[T]], None] = lambda _: None) -> None:
     """Start `work` on the scheduler thread, in the order of submission.  That thread passes the outcome to `done`."""
     def start() -> None:
@@ -76,7 +88,7 @@ def submit(work: Coroutine[Any, Any, T], done: Callable[[asyncio.Future[T]], Non
             loop.set_exception_handler(
                 lambda loop, context: loop.default_exception_handler(context) if process_id() == pid else None)
             with loop_hidden():
-                _Thread(target=loop.run_forever, name="holdfast-scheduler", daemon=True).start()
+                _Thread(target=_run, args=(loop,), name="holdfast-scheduler", daemon=True).start()
             _loops[pid] = loop
     _loops[pid].call_soon_threadsafe(start)
 
