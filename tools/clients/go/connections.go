@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -53,15 +54,20 @@ type connection struct {
 	*http.Transport
 	base, pem string
 	idleSince time.Duration
+
+	end        atomic.Int64             // The time limit of the request, which newer versions of Go hide from dial.
+	unresolved atomic.Pointer[hostName] // Set until dial has an address.
 }
 
 func newConnection(base string, trust *trustStore) *connection {
-	return &connection{base: base, pem: trust.pem, Transport: &http.Transport{
-		DialContext:         dial,
+	conn := &connection{base: base, pem: trust.pem}
+	conn.Transport = &http.Transport{
+		DialContext:         conn.dial,
 		TLSClientConfig:     &tls.Config{RootCAs: trust.roots},
 		TLSHandshakeTimeout: attemptMax,
 		IdleConnTimeout:     idleTimeout,
-	}}
+	}
+	return conn
 }
 
 // connectionPool holds idle connections. Client.call limits the number of busy ones.
@@ -123,19 +129,26 @@ func (c *Client) Close() {
 	}
 }
 
-// dial returns the first connection that one of a host's addresses accepts. net.Dialer would wait
-// for seconds at an address that drops packets.
-func dial(ctx context.Context, network, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, attemptMax) // Newer versions of Go hide the request's deadline.
+func (conn *connection) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, attemptMax)
 	defer cancel()
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, err
 	}
-	ips, err := net.DefaultResolver.LookupIPAddr(ctx, host)
+	name := nameOf(host)
+	conn.unresolved.Store(name)
+	ips, err := name.resolve(ctx, time.Duration(conn.end.Load())-now())
 	if err != nil {
 		return nil, err
 	}
+	conn.unresolved.Store(nil)
+	return dialAny(ctx, network, ips, port)
+}
+
+// dialAny returns the first connection that one of the addresses accepts. net.Dialer would wait for
+// seconds at an address that drops packets. The caller must cancel ctx, which stops the other attempts.
+func dialAny(ctx context.Context, network string, ips []net.IPAddr, port string) (_ net.Conn, err error) {
 	for i, ip := range ips { // The other address family comes second, because a whole family can be unreachable.
 		if (ip.IP.To4() == nil) != (ips[0].IP.To4() == nil) {
 			ips[1], ips[i] = ip, ips[1]

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 
 // exchange makes one request without a timeout. An event stream stays open until ctx is done.
 func (c *Client) exchange(ctx context.Context, base, path, authorization string, body *request) (*response, error) {
+	c.refreshNames()
 	conn := connections.take(base, c.trust.Load())
 	reused := conn != nil
 	if !reused {
@@ -68,8 +70,17 @@ func (conn *connection) roundTrip(ctx context.Context, path, authorization strin
 		req.Header.Set("Authorization", authorization)
 	}
 	r := &response{sent: now()}
+	left := forever
+	if deadline, ok := ctx.Deadline(); ok {
+		left = time.Until(deadline)
+	}
+	conn.end.Store(int64(r.sent + left))
 	res, err := conn.RoundTrip(req)
 	if err != nil {
+		// At the deadline, the Transport does not wait for the error of dial.
+		if name := conn.unresolved.Load(); name != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			err = name.timeoutError()
+		}
 		return nil, err
 	}
 	r.status = res.StatusCode

@@ -13,7 +13,6 @@ package holdfast
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/url"
@@ -70,6 +69,7 @@ type Config struct {
 	Token string
 	// TokenFunc returns a bearer token. It is called before the first request and whenever a
 	// gateway rejects the token, possibly concurrently. It must return when its context is done.
+	// A panic counts as an error.
 	TokenFunc func(context.Context) (string, error)
 	// Username and Password select basic authentication.
 	Username, Password string
@@ -85,6 +85,7 @@ type Config struct {
 // redirects.
 type Client struct {
 	urls          []string
+	names         []*hostName
 	caFile        string
 	trust         atomic.Pointer[trustStore]
 	timeout       time.Duration
@@ -124,7 +125,7 @@ func New(config Config) (*Client, error) {
 	case config.Token != "" && c.tokenFunc != nil, basic && (config.Token != "" || c.tokenFunc != nil):
 		return nil, errors.New("conflicting credentials: set only one of Token, TokenFunc and Username")
 	case basic:
-		c.authorization.Store("Basic " + base64.StdEncoding.EncodeToString([]byte(config.Username+":"+config.Password)))
+		c.authorization.Store(basicAuthorization(config.Username, config.Password))
 	case config.Token != "":
 		c.tokenFunc = func(context.Context) (string, error) { return config.Token, nil }
 	}
@@ -138,7 +139,7 @@ func New(config Config) (*Client, error) {
 			strings.ContainsAny(text, "?#") {
 			return nil, fmt.Errorf("invalid gateway URL %q: expected http://HOST:PORT or https://HOST:PORT", text)
 		}
-		c.urls = append(c.urls, text)
+		c.urls, c.names = append(c.urls, text), append(c.names, nameOf(u.Hostname()))
 	}
 	if config.CAFile != "" {
 		var err error

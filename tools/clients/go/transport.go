@@ -2,10 +2,8 @@ package holdfast
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"time"
 )
 
@@ -25,6 +23,8 @@ const (
 	kindRenewLong
 	kindCount
 )
+
+func (k callKind) isRenewal() bool { return k >= kindRenewShort && k <= kindRenewLong }
 
 // renewalKind separates renewals by TTL, because a slow attempt for a long lease can outlast a short lease.
 func renewalKind(ttl time.Duration) callKind {
@@ -108,8 +108,15 @@ func (c *Client) retry(
 		// One unresponsive gateway must leave time for the others.
 		timeout := wait + clamp((left-wait)/clamp(time.Duration(count), 2, forever), pauseMin, attempt)
 		pause := pauseMin + now()/time.Microsecond%200*time.Millisecond // The clock supplies the jitter.
-		authorization, err := c.credentials(ctx, left)
-		if err != nil {
+		patience := forever
+		if options.kind.isRenewal() { // One call of the token function must not use up the lease.
+			patience = timeout
+		}
+		authorization, err := c.credentials(ctx, left, patience)
+		if err == errSlowToken {
+			cause = err.Error()
+			continue
+		} else if err != nil {
 			return nil, err
 		}
 		began := now()
@@ -157,25 +164,6 @@ func (c *Client) retry(
 		}
 	}
 	return nil, ctx.Err()
-}
-
-// credentials returns the Authorization header, or "" if the client has no credentials.
-func (c *Client) credentials(ctx context.Context, timeout time.Duration) (string, error) {
-	if header := c.authorization.Load().(string); header != "" || c.tokenFunc == nil {
-		return header, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	token, err := c.tokenFunc(ctx)
-	if err != nil {
-		return "", fmt.Errorf("cannot get the access token: %w", err)
-	}
-	token = strings.TrimSpace(token)
-	if token == "" || strings.IndexFunc(token, func(r rune) bool { return r < '!' || r > '~' }) >= 0 {
-		return "", errors.New("invalid access token: expected printable ASCII without spaces")
-	}
-	c.authorization.Store("Bearer " + token)
-	return "Bearer " + token, nil
 }
 
 // send makes one request: a POST, or a GET if body is nil.

@@ -158,7 +158,7 @@ func (w *Watch) run() {
 // request makes a GET request, and retries it once with a new token if necessary.
 func (w *Watch) request(ctx context.Context, base, path string) (*response, error) {
 	for refreshed := false; ; refreshed = true {
-		authorization, err := w.client.credentials(ctx, w.client.timeout)
+		authorization, err := w.client.credentials(ctx, w.client.timeout, forever)
 		if err != nil {
 			return nil, tokenError{err}
 		}

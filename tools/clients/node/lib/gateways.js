@@ -8,6 +8,7 @@ const { now, sleep } = require("./clock");
 const { environmentCredentials } = require("./environment");
 const { HoldfastError, UnavailableError, checkOptions, messageOf } = require("./errors");
 const { Exchange, Pool } = require("./http");
+const { Name } = require("./names");
 const { Semaphore } = require("./semaphore");
 
 /** @typedef {Record<string, unknown>} Fields */
@@ -67,6 +68,7 @@ class Gateways {
       throw new RangeError(`invalid timeout ${timeout}: expected a positive number of seconds`);
     }
     this.urls = urls.map(parseUrl);
+    this.names = this.urls.map((url) => Name.get(new URL(url).hostname));
     this.caFile = typeof caFile === "string" ? resolvePath(caFile) : caFile;
     this.ca = caFile === undefined ? undefined : readFileSync(caFile, "utf8");
     /** @type {Map<string, Pool>} By URL, for the present CAs. */
@@ -75,7 +77,9 @@ class Gateways {
     this.token = token;
     this.authorization = "";
     if (basicAuth) {
-      this.authorization = "Basic " + Buffer.from(`${basicAuth.username}:${basicAuth.password}`).toString("base64");
+      // A value from a secret file often ends with a line break.
+      const login = [basicAuth.username, basicAuth.password].map((part) => String(part).replace(/[\r\n]+$/, ""));
+      this.authorization = "Basic " + Buffer.from(login.join(":")).toString("base64");
     }
     this.first = 0; // Index of the gateway to try first.
     this.oldUntil = -Infinity; // Until this time, releases omit the fields that an older gateway has rejected.
@@ -222,12 +226,15 @@ class Gateways {
     if (signal) signal.throwIfAborted();
     const pool = this.pools.get(url) || Pool.get(url, this.ca);
     this.pools.set(url, pool);
-    const exchange = new Exchange(pool, path, body, stream);
+    // A failover during a DNS outage needs every gateway's addresses.  Lookups can queue, so this gateway's is first.
+    pool.name.refresh();
+    for (const name of this.names) name.refresh();
+    const exchange = new Exchange(pool, path, body, stream, now() + timeout);
     if (path === "/readyz") exchange.start("");
     else if (this.authorization || this.token === undefined) exchange.start(this.authorization);
     else this.authorize(this.token).then((header) => exchange.start(header)).catch((error) => exchange.fail(error));
 
-    const expire = () => exchange.fail(new Error("timed out"));
+    const expire = () => exchange.expire();
     const timer = setTimeout(expire, timeout * 1000), unsubscribe = onAbort(signal, expire);
     const probing = body && body.wait && !body.wait_id ? new AbortController() : undefined;
     if (probing) this.probe(url, probing.signal).then(expire);

@@ -7,10 +7,10 @@
 
 const http = require("node:http");
 const https = require("node:https");
-const { isIP } = require("node:net");
 const tls = require("node:tls");
 const { now } = require("./clock");
 const { connect } = require("./connect");
+const { Name } = require("./names");
 
 /** @typedef {import("node:net").Socket} Socket */
 /**
@@ -44,7 +44,8 @@ class Pool {
   /** @param {string} url @param {string | undefined} ca */
   constructor(url, ca) {
     const { protocol, hostname, port, pathname } = new URL(url), secure = protocol === "https:";
-    this.host = hostname.replace(/^\[|\]$/g, "");
+    this.name = Name.get(hostname);
+    this.host = this.name.host;
     this.defaultPort = secure ? 443 : 80;
     this.port = Number(port || this.defaultPort);
     this.base = pathname.replace(/\/$/, "");
@@ -58,13 +59,19 @@ class Pool {
 
   /**
    * Opens a connection.  Returns a function that cancels.
-   * @param {(error: Error | null, socket?: Socket) => void} done
+   * @param {number} end The time limit of the request. @param {(error: Error | null, socket?: Socket) => void} done
    */
-  open(done) {
-    const { host, secureContext } = this, servername = isIP(host) ? undefined : host;
-    return connect(host, this.port, (error, plain) => {
+  open(end, done) {
+    const { name, host, secureContext } = this, servername = name.isAddress ? undefined : host;
+    return connect(name, this.port, end, (error, plain) => {
       if (!plain) return done(error);
-      const socket = secureContext ? tls.connect({ socket: plain, host, servername, secureContext }) : plain;
+      let socket = plain;
+      try {
+        if (secureContext) socket = tls.connect({ socket: plain, host, servername, secureContext });
+      } catch (failure) { // An exception in a callback would terminate the process.
+        plain.destroy();
+        return done(/** @type {Error} */ (failure));
+      }
       // node:http emits "free" after a complete response that allows reuse.  An error closes an idle socket.
       done(null, socket.on("free", () => this.put(socket)).on("error", () => {}));
     });
@@ -120,9 +127,11 @@ class Exchange {
   /**
    * @param {Pool} pool @param {string} path @param {Reply["body"] | null} body
    * @param {boolean} stream The caller expects an event stream.
+   * @param {number} end The time at which the caller calls expire().
    */
-  constructor(pool, path, body, stream) {
+  constructor(pool, path, body, stream, end) {
     this.pool = pool;
+    this.end = end;
     this.path = pool.base + path;
     this.data = body ? JSON.stringify(body) : undefined;
     this.stream = stream;
@@ -150,6 +159,11 @@ class Exchange {
     this.reject(error);
   }
 
+  expire() {
+    const { name } = this.pool, resolving = this.cancelConnect && !name.known.length;
+    this.fail(new Error(resolving ? `DNS lookup of ${name.host} timed out` : "timed out"));
+  }
+
   /** @param {string} authorization */
   start(authorization, retried = false) {
     if (this.finished) return;
@@ -163,7 +177,7 @@ class Exchange {
     const createConnection = (_, done) => {
       const socket = pool.take();
       if (socket) mayResend = true;
-      else this.cancelConnect = pool.open(done);
+      else this.cancelConnect = pool.open(this.end, done);
       return socket;
     };
     // A library or runtime that supplies an agent ignores createConnection, and needs `ca` instead.
@@ -173,7 +187,11 @@ class Exchange {
     const resend = () => {
       request.destroy();
       pool.closeIdle();
-      this.start(authorization, true);
+      try {
+        this.start(authorization, true);
+      } catch (error) { // An exception in a callback would terminate the process.
+        this.fail(/** @type {Error} */ (error));
+      }
     };
     request.on("error", (error) => {
       if (this.finished || this.request !== request) return;

@@ -36,6 +36,8 @@ class Credentials:
                 self._failed = f"cannot read HOLDFAST_ACCESS_TOKEN_FILE {file!r}"
         self.header = "" if token is None else None
         if login:
+            # A value from a secret file often ends with a line break.
+            login = ":".join(part.rstrip("\r\n") for part in login.split(":", 1))
             self.header = f"Authorization: Basic {base64.b64encode(login.encode()).decode()}\r\n"
         self.refreshable = callable(token)
         self._token = token
@@ -69,7 +71,7 @@ class Credentials:
     async def _call(self, function: Callable[[], Any]) -> Any:
         """Call the token function.  It may block, so it runs in a thread until it is known to be asynchronous."""
         try:
-            value = function() if self._asynchronous else await in_thread(object(), function)
+            value = function() if self._asynchronous else await in_thread(function)
         except RuntimeError as error:
             if self._asynchronous or not re.search("no (running|current) event loop", str(error)):
                 raise

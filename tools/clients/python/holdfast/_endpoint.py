@@ -6,13 +6,11 @@ import ipaddress
 import re
 import socket
 import urllib.parse
-from typing import Any
 
-from ._tasks import TimedOut, bounded, in_thread, now, spawn
+from ._names import Address, Name
+from ._tasks import TimedOut, now, spawn
 
 _STAGGER = 0.25  # Delay before the next address is also tried (RFC 8305).
-
-Address = tuple[int, Any]  # An address family and a socket address.
 
 
 async def _connect(address: Address) -> socket.socket:
@@ -41,6 +39,11 @@ class Endpoint:
         # connections, and the renewal of a short lease has no time to wait for an unreachable one.
         self.failures: dict[Address, float] = {}
         self._port, self._prefix = url.port or (443 if self.secure else 80), url.path
+        self.name: Name | None = None  # None if the host is an IP address.
+        try:
+            self._family = socket.AF_INET if ipaddress.ip_address(self.host).version == 4 else socket.AF_INET6
+        except ValueError:
+            self.name = Name.get(self.host, self._port)
         self._headers = (f"Host: {url.netloc.encode('idna').decode()}\r\nAccept-Encoding: identity\r\n"
                          "User-Agent: holdfast-python/1.0.0\r\n")
 
@@ -51,19 +54,16 @@ class Endpoint:
         return (f"POST {self._prefix}{path} HTTP/1.1\r\n{self._headers}{headers}"
                 f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n{body}").encode()
 
-    async def _resolve(self, end: float) -> list[Address]:
-        target = self.host, self._port
-        try:
-            return [(socket.AF_INET if ipaddress.ip_address(self.host).version == 4 else socket.AF_INET6, target)]
-        except ValueError:
-            lookup = in_thread(target, lambda: socket.getaddrinfo(*target, socket.AF_UNSPEC, socket.SOCK_STREAM))
-        addresses: list[Address] = [(entry[0], entry[4]) for entry in await bounded(lookup, end - now())]
+    async def resolve(self, end: float) -> list[Address]:
+        """Return the addresses in the order in which to try them."""
+        if not self.name:
+            return [(self._family, (self.host, self._port))]
+        addresses = await self.name.resolve(end)
         failures = self.failures = {address: self.failures.get(address, 0) for address in addresses}
         return sorted(addresses, key=failures.__getitem__)
 
-    async def connect(self, end: float) -> tuple[socket.socket, Address]:
+    async def connect(self, addresses: list[Address], end: float) -> tuple[socket.socket, Address]:
         """Return a non-blocking socket to the first address that accepts a connection before the time `end`."""
-        addresses = await self._resolve(end)
         attempts: dict[asyncio.Task[socket.socket], Address] = {}
         failure: BaseException = OSError("the host name has no address")
         try:

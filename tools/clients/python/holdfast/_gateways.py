@@ -108,6 +108,7 @@ class Gateways:
             raise ValueError(f"invalid timeout {timeout!r}: expected a positive number of seconds")
         self._credentials = Credentials(token, basic_auth)
         self.endpoints = [Endpoint(text) for text in (url.split(",") if isinstance(url, str) else url)]
+        self._names = [endpoint.name for endpoint in self.endpoints if endpoint.name]
         path = os.environ.get("HOLDFAST_CA_FILE") or None if ca_file is None else ca_file
         self._ca_file = None if path is None else os.path.abspath(path)
         self._tls = None
@@ -258,6 +259,9 @@ class Gateways:
                     blocking: bool = False) -> Response:
         """Make one attempt, which ends at the time `end`."""
         endpoint = self.endpoints[index]
+        for name in self._names:
+            if now() >= name.refresh_due:  # A failover during a DNS outage needs every gateway's addresses.
+                registry.loop.call_soon_threadsafe(name.refresh)
         header = "" if request.path == "/readyz" else self._credentials.header
         if header is None:
             if request.check:

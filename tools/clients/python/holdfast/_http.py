@@ -6,7 +6,8 @@ import functools
 import re
 import ssl
 
-from ._endpoint import Address, Endpoint
+from ._endpoint import Endpoint
+from ._names import Address
 from ._tasks import now, process_id
 
 BODY_MAX = 32 << 20

@@ -12,6 +12,7 @@ from typing import Any
 
 from . import _scheduler
 from ._http import BODY_MAX, Connection
+from ._names import Address
 from ._tasks import T, TimedOut, bounded, now, process_id, running_loop
 from ._types import Error
 
@@ -32,12 +33,13 @@ class LoopConnection(Connection, asyncio.BufferedProtocol):
     _error: Exception | None = None
 
     async def open(self) -> None:
-        await bounded(self._open(), self.end - now())
+        addresses = await self._endpoint.resolve(self.end)  # It has its own timeout, whose error names DNS.
+        await bounded(self._open(addresses), self.end - now())
 
-    async def _open(self) -> None:
+    async def _open(self, addresses: list[Address]) -> None:
         self._loop = asyncio.get_running_loop()
         self._buffer = memoryview(bytearray(_READ))
-        self._socket, self.address = await self._endpoint.connect(self.end)
+        self._socket, self.address = await self._endpoint.connect(addresses, self.end)
         host = self._endpoint.host if self._tls else None
         try:
             await self._loop.create_connection(lambda: self, sock=self._socket, ssl=self._tls, server_hostname=host)
@@ -120,7 +122,10 @@ class BlockingConnection(Connection):
     """A connection for any thread except the scheduler.  Its coroutines block and never suspend."""
 
     async def open(self) -> None:
-        self._socket, self.address = _scheduler.run(self._endpoint.connect(self.end))
+        async def connect() -> tuple[socket.socket, Address]:
+            return await self._endpoint.connect(await self._endpoint.resolve(self.end), self.end)
+
+        self._socket, self.address = _scheduler.run(connect())
         self._poll = select.poll() if hasattr(select, "poll") else None  # Windows and eventlet have only select().
         if self._tls:  # wrap_socket() fails if gevent has patched the ssl module since the context was created.
             self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()

@@ -9,7 +9,7 @@ import os
 import sys
 import threading
 import time
-from collections.abc import Callable, Coroutine, Hashable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from concurrent import futures
 from typing import Any, TypeVar
 
@@ -19,7 +19,6 @@ TICK = 0.25  # Timers stop during suspend, so a wait for a deadline reads the cl
 STALLED = 2.0  # Age at which a blocking call is no longer shared with new callers.
 
 _tasks: set[asyncio.Task[Any]] = set()  # An event loop keeps only weak references to its tasks.
-_calls: dict[Hashable, tuple[float, futures.Future[Any]]] = {}
 _displaced = threading.local()  # `state` is what loop_hidden() restores for the other greenlets.
 
 # A monotonic clock that includes suspend, unlike time.monotonic() on Linux and macOS.
@@ -140,33 +139,31 @@ def loop_hidden() -> Iterator[None]:
         _displaced.state = swap(*own)
 
 
-async def in_thread(key: Hashable, function: Callable[[], T]) -> T:
-    """Call a blocking function in a temporary thread.  Concurrent callers with the same key share one call.
+def start_thread(name: str, function: Callable[[], None]) -> str:
+    """Start a daemon thread.  Return the cause of a failure, or an empty string.
 
     The loop's executor is unsuitable: the application can fill it, and it stops when the main thread returns.
     """
+    try:
+        with loop_hidden():
+            threading.Thread(target=function, name=name, daemon=True).start()
+    except (RuntimeError, MemoryError, OSError) as error:
+        return f"cannot start a thread: {error!r}"
+    return ""
+
+
+async def in_thread(function: Callable[[], T]) -> T:
+    """Call a blocking function in a temporary thread, or in this thread if no other can be started."""
     def call() -> None:
         try:
-            try:
-                value = function()
-            finally:
-                _calls.pop(key, None)
-            result.set_result(value)
-        except Exception as error:
-            result.set_exception(error)
+            result.set_result(function())
+        except BaseException as error:
+            # An asyncio future cannot carry StopIteration, and SystemExit would stop the event loop.
+            ordinary = isinstance(error, Exception) and not isinstance(error, StopIteration)
+            result.set_exception(error if ordinary else RuntimeError(repr(error)))
 
-    key = process_id(), key
-    shared = _calls.get(key)
-    result: futures.Future[T]
-    if shared and now() - shared[0] < STALLED:
-        result = shared[1]
-    else:
-        result = futures.Future()
-        result.set_running_or_notify_cancel()  # One caller's cancellation must not affect the others.
-        _calls[key] = now(), result
-        try:
-            with loop_hidden():
-                threading.Thread(target=call, name="holdfast-call", daemon=True).start()
-        except RuntimeError:  # Python 3.12 starts no threads during exit.
-            call()
+    result: futures.Future[T] = futures.Future()
+    result.set_running_or_notify_cancel()  # The thread can still set the result after a cancellation.
+    if start_thread("holdfast-call", call):
+        return function()
     return await asyncio.wrap_future(result)
