@@ -6,6 +6,7 @@ import importlib.util
 import sys
 
 from case_http_tls import TlsGateway, make_certificate
+from client_dns_server import DnsServer, check_python_fork_in_outage
 from client_drivers import ROOT, run
 from client_scenarios import start_gateway
 from cluster import Missing, run_case
@@ -53,16 +54,18 @@ def main(t):
     for library in PATCHES:
         if not importlib.util.find_spec(library):
             raise Missing(f"python3-{library}", "interop")
+    dns = DnsServer(t)
     cluster = t.cluster(1).start()
     plain = start_gateway(cluster, "plain")
     cert, key = make_certificate(t.directory, "gateway")
     secure = TlsGateway(cluster, "tls", (*PATIENT, "--tls-cert", cert, "--tls-key", key))
     secure.ca = cert
     secure.wait_ready()
-    for patch in PATCHES.values():
+    for library, patch in PATCHES.items():
         for url in f"http://localhost:{plain.port}", f"https://localhost:{secure.port}":
             run([sys.executable, "-c", patch + PROGRAM], t.directory, PYTHONPATH=str(ROOT / "tools/clients/python"),
                 HOLDFAST_URL=url, HOLDFAST_CA_FILE=cert)
+        check_python_fork_in_outage(dns, plain, f"{library}.locks.test", patch)
 
 
 if __name__ == "__main__":

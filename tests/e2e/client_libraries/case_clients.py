@@ -10,6 +10,7 @@ The scenarios mostly wait for renewals, so they all run concurrently."""
 # seconds: 40
 # sanitized: no
 import json
+import resource
 import signal
 import sys
 import threading
@@ -190,6 +191,18 @@ def long_lease(t):
     holder.release()
 
 
+def renewals_resume_after_a_lack_of_descriptors(t):
+    """The proxy closes each connection, so the renewal that is due after 10 seconds needs a new descriptor."""
+    proxy = FaultyProxy(t.gateway)
+    holder = t.start(proxy.url).held()
+    limits = resource.prlimit(holder.process.pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(holder.process.pid, resource.RLIMIT_NOFILE, (0, limits[1]))
+    time.sleep(12)
+    resource.prlimit(holder.process.pid, resource.RLIMIT_NOFILE, limits)
+    wait_renewal(proxy)
+    holder.release()
+
+
 def expiring_token(t):
     signer, proxy = t.service.signer, FaultyProxy(t.service.secured)
     file = Path(t.service.cluster.test.directory, t.name + ".token")
@@ -234,6 +247,19 @@ def settings_come_from_the_environment(t):
         check("HOLDFAST_BASIC_AUTH" in line and "secret" not in line, f"expected the name but no value in {line!r}")
 
 
+def final_line_break_in_credentials_is_ignored(t):
+    token, file = t.service.signer.token("ci"), Path(t.service.cluster.test.directory, t.name + ".token")
+    url = f"https://localhost:{t.service.https.port}"
+    for end in "\n", "\r\n":
+        file.write_bytes((token + end).encode())
+        for job in ({"env": {"HOLDFAST_BASIC_AUTH": f"ci:{PASSWORD}{end}"}},
+                    {"env": {"HOLDFAST_ACCESS_TOKEN": token + end}}, {"env": {"HOLDFAST_ACCESS_TOKEN_FILE": str(file)}},
+                    {"username": "ci" + end, "password": PASSWORD + end}, {"token": token + end},
+                    {"tokenFile": str(file)}):
+            t.start(url, op="get", caFile=t.service.ca, **job).expect("info")
+    t.start(url, op="get", caFile=t.service.ca, username="ci", password=PASSWORD + "\nx").expect("error 401")
+
+
 def rotated_ca_is_reloaded(t):
     directory = t.service.cluster.test.directory
     cert, key = make_certificate(directory, t.name)
@@ -267,7 +293,8 @@ def errors(t):
 SCENARIOS = (contention, shared_and_limit, broken_lock, broken_before_release,
              frozen_gateway_while_holding, frozen_gateway_while_waiting, loss_precedes_next_grant, killed_leader,
              lost_responses, used_up_lease, long_lease, expiring_token, tls_and_credentials, rotated_ca_is_reloaded,
-             settings_come_from_the_environment, errors)
+             settings_come_from_the_environment, final_line_break_in_credentials_is_ignored,
+             renewals_resume_after_a_lack_of_descriptors, errors)
 
 
 def check_python_fork(t, service):

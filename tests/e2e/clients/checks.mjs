@@ -5,6 +5,7 @@ import { getEventListeners, once } from "node:events";
 import net from "node:net";
 import os from "node:os";
 import test from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
 import { Client, LockLostError, UnavailableError, key } from "holdfast";
 
@@ -123,6 +124,27 @@ test("release() releases the lock and warns if it receives an unknown argument",
     assert.equal(await client.get("bound-release"), null);
   }
   assert.equal(warn.mock.callCount(), 2);
+});
+
+test("renewals survive errors of the clock, a lookup, a connection and the token function", async (t) => {
+  const errors = [];
+  const token = () => {
+    if (errors.length) throw errors.pop();
+    return "unused";
+  };
+  const failOnce = (object, method) => t.mock.method(object, method, () => {
+    throw new RangeError("out of memory");
+  }, { times: 1 });
+  const own = new Client(process.env.HOLDFAST_URL.replace("127.0.0.1", "localhost"), { token, timeout: 60 });
+  const lock = await own.lock("errors", { ttl: 12 });
+  errors.push(Object.create(null));
+  own._gateways.authorization = ""; // The gateway has rejected the token.
+  for (const pool of own._gateways.pools.values()) pool.closeIdle();
+  const steps = [[os, "uptime"], [lock, "_remaining"], [lock, "_schedule"], [dns, "lookup"], [net, "connect"]];
+  const mocks = steps.map((step) => failOnce(...step));
+  await sleep(12000);
+  assert.deepEqual([errors.length, ...mocks.map(({ mock }) => mock.callCount())], [0, 1, 1, 1, 1, 1]);
+  await lock.release();
 });
 
 test("unpaired surrogates have distinct keys", () => {

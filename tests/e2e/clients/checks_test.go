@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -48,6 +49,53 @@ func TestContextKeepsValuesButNotCancellation(t *testing.T) {
 		if err := lock.SetNote(context.Background(), "late"); !errors.Is(err, holdfast.ErrReleased) {
 			t.Errorf("SetNote after Release returned %v", err)
 		}
+	}
+}
+
+func TestRenewalsSurviveFailuresOfTokenFunc(t *testing.T) {
+	failures := map[string]func(context.Context){
+		"panic":  func(context.Context) { panic("no token") },
+		"Goexit": func(context.Context) { runtime.Goexit() },
+		"hang":   func(ctx context.Context) { <-ctx.Done() },
+	}
+	for name, fail := range failures {
+		fail := fail
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var calls atomic.Int32
+			renewed := make(chan struct{}, 100)
+			gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.URL.Path == "/locks/renew" {
+					if r.Header.Get("Authorization") == "Bearer first" {
+						w.WriteHeader(http.StatusUnauthorized)
+						return
+					}
+					renewed <- struct{}{}
+				}
+				_, _ = io.WriteString(w, `{"lock_acquired": true, "renewed": true, "released": true, "token": 1,
+					"expires_from_request_ms": 12000}`)
+			}))
+			defer gateway.Close()
+			token := func(ctx context.Context) (string, error) {
+				switch calls.Add(1) {
+				case 1:
+					return "first", nil
+				case 2:
+					fail(ctx)
+					return "", ctx.Err()
+				}
+				return "second", nil
+			}
+			client := must(holdfast.New(holdfast.Config{URL: gateway.URL, TokenFunc: token}))
+			lock := must(client.Lock(context.Background(), "a", holdfast.Options{TTL: 12 * time.Second}))
+			select {
+			case <-renewed:
+			case <-lock.Context().Done():
+			}
+			if err := lock.Release(); err != nil {
+				t.Error(err)
+			}
+		})
 	}
 }
 

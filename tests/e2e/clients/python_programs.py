@@ -5,15 +5,18 @@ import gc
 import http.server
 import inspect
 import json
+import logging
 import os
 import resource
 import signal
+import socket
 import subprocess
 import sys
 import threading
 import time
-import unittest
+import unittest.mock
 import urllib.request
+import warnings
 
 import holdfast
 
@@ -286,6 +289,68 @@ def lock_is_kept_without_free_descriptors():
             os.dup(0)
     lock.set_note("renewed")
     lock.release()
+
+
+def renewals_survive_an_error_at_each_step():
+    def fail_once(owner, method):
+        def fail(*_, **__):
+            setattr(owner, method, original)
+            failed.set()
+            raise MemoryError
+
+        original, failed = getattr(owner, method), threading.Event()
+        setattr(owner, method, fail)
+        return failed
+
+    class BrokenHandler(logging.Handler):
+        def emit(self, record):
+            raise OSError("the log is full")
+
+    warnings.filterwarnings("ignore", "coroutine .* was never awaited")  # That of the failed create_task().
+    logging.getLogger().addHandler(BrokenHandler())  # asyncio logs the error of a callback.
+    client.get(NAME)
+    lease, loop = holdfast._lease.Lease, holdfast._registry.Registry.of_scheduler().loop
+    failed, lock = fail_once(lease, "renew_after"), client.lock(NAME, ttl=9)
+    assert failed.wait(60)
+    for step in ((loop, "create_task"), (lease, "renew_after"), (lease, "_send_renewal"), (loop._selector, "select")):
+        assert fail_once(*step).wait(60), step
+    loop.call_soon_threadsafe(sys.exit)
+    assert not lock.lost.wait(9)
+
+
+async def renewals_survive_a_failed_task_creation():
+    def factory(loop, work, **_):
+        loop.set_task_factory(None)
+        work.close()
+        raise MemoryError
+
+    errors, loop = [], asyncio.get_running_loop()
+    async with aclient.lock(NAME, ttl=9):
+        loop.set_exception_handler(lambda _, context: errors.append(type(context["exception"])))
+        loop.set_task_factory(factory)
+        await asyncio.sleep(9)
+    assert errors == [MemoryError]
+
+
+def renewals_survive_errors_of_the_token_function():
+    def token():
+        if errors:
+            raise errors.pop()
+        return "unused"
+
+    errors, own = [], holdfast.Client(token=token, timeout=60)
+    with own.lock(NAME, ttl=15) as lock:
+        errors += SystemExit(), StopIteration(), ValueError()
+        own._gateways._credentials.header = None  # The gateway has rejected the token.
+        assert not lock.lost.wait(15) and not errors
+
+
+def renewal_needs_no_new_thread():
+    with holdfast.Client(os.environ["HOLDFAST_URL"].replace("127.0.0.1", "localhost")).lock(NAME, ttl=LONG) as lock:
+        # The renewal opens a connection, and a lookup on the scheduler thread would block all renewals.
+        with unittest.mock.patch.object(threading.Thread, "start", side_effect=RuntimeError("can't start new thread")):
+            with unittest.mock.patch.object(socket, "getaddrinfo", lambda *_: time.sleep(LONG)):
+                lock.set_note("renewed")
 
 
 def interrupted_request_leaves_no_lock():

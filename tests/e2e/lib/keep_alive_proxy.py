@@ -10,8 +10,8 @@ class KeepAliveProxy(FaultyProxy):
     """`certificate` is a pair of files for HTTPS.  `connections` has the handler of each accepted connection."""
     request_queue_size = 256
 
-    def __init__(self, gateway, *fault, certificate=None):
-        super().__init__(gateway, *fault)
+    def __init__(self, gateway, *fault, certificate=None, address=("127.0.0.1", 0)):
+        super().__init__(gateway, *fault, address=address)
         self.RequestHandlerClass = KeepAliveHandler
         self.connections = []
         self.tls = None
