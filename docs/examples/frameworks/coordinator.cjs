@@ -1,8 +1,12 @@
 // A run coordinator for node-cron. A task's `distributedLease` is the minimum time for which a run holds its lock.
 const { LockBusyError, key } = require("holdfast");
 
+// The CommonJS and ES modules of node-cron have separate lists of tasks.
+const modules = [require("node-cron")];
+import("node-cron").then((esm) => modules.push(esm));
+
 exports.HoldfastCoordinator = class {
-  #locks = new Map();
+  #runs = new Map();
 
   constructor(client, directory) {
     this.client = client;
@@ -11,20 +15,77 @@ exports.HoldfastCoordinator = class {
 
   async shouldRun(run, leaseMs) {
     // node-cron appends the scheduled time to the task's name. With one lock per time, runs could overlap.
-    const task = /^(.*):\d{4}-\d\d-\d\dT[\d:.]+Z$/s.exec(run)?.[1];
-    if (task === undefined) throw new Error(`cannot lock ${run}: the key is not NAME:TIME; use node-cron 4.6`);
+    const [, name, time] = /^(.*):(\d{4}-\d\d-\d\dT[\d:.]+Z)$/s.exec(run) ?? [];
+    if (name === undefined) throw new Error(`cannot lock ${run}: the key is not NAME:TIME; use node-cron 4.6`);
+    const watch = new RunWatch(name, new Date(time));
     try {
-      this.#locks.set(run, await this.client.lock(`${this.directory}/${key(task)}`, { atLeast: leaseMs / 1000 }));
-      return true;
+      const lock = await this.client.lock(`${this.directory}/${key(name)}`, { atLeast: leaseMs / 1000 });
+      this.#runs.set(run, { lock, watch });
     } catch (error) {
+      watch.close();
       if (error instanceof LockBusyError) return false;
       throw error; // node-cron logs the error and skips the run.
     }
+    watch.whenAbandoned(() => this.onComplete(run).catch(console.error));
+    return this.#runs.has(run);
   }
 
   async onComplete(run) {
-    const lock = this.#locks.get(run);
-    this.#locks.delete(run);
-    await lock.release();
+    const held = this.#runs.get(run);
+    this.#runs.delete(run);
+    held?.watch.close();
+    await held?.lock.release();
   }
 };
+
+// Detects the end of a run for which node-cron never calls onComplete(). Tasks can share a name, so the run is
+// abandoned only when none of the tasks that were due can still execute it.
+class RunWatch {
+  #isKnown;
+  #due;
+  #removers = [];
+  #callback;
+
+  constructor(name, time) {
+    const tasks = modules.flatMap((cron) => [...cron.getTasks().values()]).filter((task) => task.name === name);
+    this.#isKnown = tasks.length > 0;
+    if (!this.#isKnown) {
+      process.emitWarning(`cannot watch the task ${name}, which keeps its lock if its process dies: it is not listed ` +
+        "in node-cron; make coordinator.cjs load the same copy of node-cron as the application");
+    }
+    this.#due = new Set(tasks.filter((task) => canRun(task) && (tasks.length === 1 || task.match(time))));
+    for (const task of this.#due) {
+      // A background task skips the run if the acquisition takes over 5 s, even if it then succeeds.
+      this.#listen(task, "execution:skipped", ({ date }) => +date === +time && this.#drop(task));
+      // The task's events miss an exit with status 0 or by SIGTERM, and "task:stopped" precedes the end of the run.
+      if (task.forkProcess) this.#listen(task.forkProcess, "exit", () => this.#drop(task));
+    }
+  }
+
+  whenAbandoned(callback) {
+    this.#callback = callback;
+    if (this.#isKnown && this.#due.size === 0) callback();
+    for (const task of [...this.#due].filter((task) => !isBackground(task))) {
+      // stop() cancels a run that is still waiting for its `maxRandomDelay`.
+      this.#listen(task, "task:stopped", () => setImmediate(() => task.hasActiveRuns() || this.#drop(task)));
+    }
+  }
+
+  close() {
+    this.#callback = undefined;
+    this.#removers.forEach((remove) => remove());
+  }
+
+  #listen(emitter, event, listener) {
+    emitter.on(event, listener);
+    this.#removers.push(() => emitter.off(event, listener));
+  }
+
+  #drop(task) {
+    this.#due.delete(task);
+    if (this.#due.size === 0) this.#callback?.();
+  }
+}
+
+const isBackground = (task) => "forkProcess" in task;
+const canRun = (task) => task.getStatus() !== "stopped" && (!isBackground(task) || task.forkProcess?.connected);
