@@ -46,8 +46,11 @@ class Row:
         return Application(self.gateway, f"{self.name}-{suffix}")
 
     def start(self, app, host, at_least=1):
+        return self.launch(app, host, self.command(app, host, at_least))
+
+    def launch(self, app, host, argv):
         url = f"http://{self.gateway.host}:{self.gateway.port}"
-        self.schedulers.append(app.start(host, self.command(app, host, at_least), HOLDFAST_URL=url))
+        self.schedulers.append(app.start(host, argv, HOLDFAST_URL=url))
         return self.schedulers[-1]
 
     def start_long_run(self, app):
@@ -115,6 +118,16 @@ def wait_skips(scheduler, count):
     """Wait until the scheduler has skipped `count` more runs."""
     target = scheduler.text().count("task skipped") + count
     wait_for(f"{scheduler.name} to skip runs", LIMIT_S, lambda: scheduler.text().count("task skipped") >= target)
+
+
+def check_renewals(blocked, *renewed):
+    """Check that the lock of the application `blocked`, which was acquired first, is the only one not to be renewed."""
+    before = {app: app.expiry() for app in (blocked, *renewed)}
+    margin_s = 5  # A renewal moves the expiry by 10 s.
+    for app in renewed:
+        wait_for(f"a renewal by {app.name}", LIMIT_S, lambda: app.expiry() > before[app] + margin_s)
+        equal(app.runs(), ["a"], f"the runs of {app.name}")
+    check(blocked.expiry() < before[blocked] + margin_s, f"{blocked.name} renews its lock, so the guide is outdated")
 
 
 def process_status(pid):

@@ -1,7 +1,9 @@
 """Run the code blocks of the guide "Use your framework" as an application on two hosts."""
 import os
+import re
 import shutil
 import signal
+from datetime import datetime
 from pathlib import Path
 
 from cluster import Process, check, wait_for
@@ -45,6 +47,11 @@ def in_system(t, argv):
     return ["unshare", "--mount", str(FIXTURES / "enter"), rootfs, *shared, "--", *argv]
 
 
+def inline_code(part):
+    """Return the guide's inline code that contains `part`."""
+    return only(re.findall(r"`([^`\n]+)`", (ROOT / "docs/guides/frameworks.md").read_text()), part)
+
+
 class Application:
     """A project directory for each of the hosts a and b.  The task is the command `sh work`."""
 
@@ -70,9 +77,16 @@ class Application:
         """Return the process ID of the shell of the host's latest long run."""
         return int((self.root / host / "pid").read_text())
 
+    def locks(self):
+        return self.gateway.get(f"/locks?prefix={self.name}/").json["locks"]
+
+    def expiry(self):
+        """Return the time at which the application's only lock expires, or 0 if it is free."""
+        return max((datetime.fromisoformat(lock["expires_at"]).timestamp() for lock in self.locks()), default=0)
+
     def tokens(self):
         """Return the fencing tokens of the locks that are held in the application's directory."""
-        return {lock["version"] for lock in self.gateway.get(f"/locks?prefix={self.name}/").json["locks"]}
+        return {lock["version"] for lock in self.locks()}
 
     def wait_runs(self, count, log="runs"):
         wait_for(f"{count} {log} of {self.name}", LIMIT_S, lambda: len(self.runs(log)) >= count)

@@ -7,7 +7,7 @@ A block's language determines how it is tested:
                  are its output.  Numbers, times, ids and the width of columns may differ, words may not; a
                  line "..." stands for any lines.
                  The exit status is checked only if a nonzero `status` is given.
-    SNIPPETS     run by example_table.py, case_client_packages.py or case_frameworks_*.py
+    SNIPPETS     run by example_table.py, case_client_packages.py, case_frameworks_*.py or case_adapter_*.py
     NOT_RUN      not run; any other language, or none, fails the test
 
 Comments directly above a block control it, as in <!-- host: a -->; see COMMENTS.  Each block runs in a new shell in

@@ -4,6 +4,7 @@ package gocron
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 )
 
@@ -17,6 +18,8 @@ type Scheduler struct {
 	locker Locker
 	name   string
 	task   func()
+	cancel context.CancelFunc
+	active sync.WaitGroup
 }
 
 func WithDistributedLocker(locker Locker) Locker     { return locker }
@@ -31,14 +34,30 @@ func (s *Scheduler) NewJob(_ string, task func(), name string) (any, error) {
 }
 
 func (s *Scheduler) Start() {
+	ctx, cancel := context.WithCancel(context.Background())
+	s.cancel = cancel
+	s.active.Add(1)
 	go func() {
+		defer s.active.Done()
 		for range time.Tick(time.Second) {
-			go s.run(context.Background())
+			if ctx.Err() != nil {
+				return
+			}
+			s.active.Add(1)
+			go s.run(ctx)
 		}
 	}()
 }
 
+// Shutdown cancels the context of the locker's calls, as gocron does, and then waits for the running job.
+func (s *Scheduler) Shutdown() error {
+	s.cancel()
+	s.active.Wait()
+	return nil
+}
+
 func (s *Scheduler) run(ctx context.Context) {
+	defer s.active.Done()
 	lock, err := s.locker.Lock(ctx, s.name)
 	if err != nil {
 		fmt.Println("task skipped")

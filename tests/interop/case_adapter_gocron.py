@@ -1,0 +1,20 @@
+#!/usr/bin/python3
+"""The guide's setup for gocron passes the adapters' table, with a stand-in for gocron."""
+# seconds: 30
+# sanitized: no
+from adapter_table import Row, run_rows
+from client_schedulers import gocron
+from cluster import run_case
+
+
+class Gocron(Row):
+    """A job is a goroutine, so the worker that the table kills is the job's command."""
+
+    name = "gocron"
+
+    def command(self, app, host, at_least):
+        return gocron(app, app.root / host, at_least)
+
+
+if __name__ == "__main__":
+    run_case(lambda t: run_rows(t, Gocron))
