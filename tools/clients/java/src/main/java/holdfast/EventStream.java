@@ -61,7 +61,11 @@ final class EventStream implements AutoCloseable {
 
     /** Waits briefly for changes, and returns those since the last call. */
     Set<String> take() throws IOException {
-        read(true);
+        long end = now() + Clock.TICK;
+        while (changes.isEmpty() && now() < end) {
+            read(end);
+        }
+        collect(0);
         if (now() - received > SILENCE_MAX) {
             throw new IOException("the event stream was silent for 20 seconds");
         }
@@ -70,9 +74,16 @@ final class EventStream implements AutoCloseable {
         return taken;
     }
 
-    /** Reads the events that have arrived, and throws if the stream has ended. */
-    void poll() throws IOException {
-        read(false);
+    /**
+     * Reads events for the given time, and then those that have arrived. The caller uses this instead of sleeping,
+     * because the gateway disconnects a slow reader. A flood of events extends the call by at most one tick.
+     */
+    void collect(long duration) throws IOException {
+        long end = now() + duration;
+        boolean more = true;
+        while (more && now() < end + Clock.TICK) {
+            more = read(end) || now() < end;
+        }
     }
 
     /** Keeps later requests away from the connections to this gateway. */
@@ -85,15 +96,14 @@ final class EventStream implements AutoCloseable {
         connections.release(link);
     }
 
-    /** Reads for at most one tick, so that a flood of events cannot keep the caller from publishing. */
-    private void read(boolean wait) throws IOException {
-        long end = now() + Clock.TICK;
-        while (!parser.isComplete() && now() < end && link.receive(wait && changes.isEmpty() ? end : 0)) {
-            split(parser.takeBody());
-        }
+    /** Returns whether there was input by the time {@code end}. */
+    private boolean read(long end) throws IOException {
+        boolean arrived = !parser.isComplete() && link.receive(end);
         if (parser.isComplete()) {
             throw new IOException("the gateway closed the event stream");
         }
+        split(parser.takeBody());
+        return arrived;
     }
 
     private void split(byte[] bytes) throws ProtocolException {

@@ -109,7 +109,7 @@ final class Follower {
                         locks = Map.copyOf(refresh(locks, prefix ? changes : Set.of(name)));
                         publish.accept(new Watch.State(locks, Optional.empty()));
                         published = true;
-                        TimeUnit.NANOSECONDS.sleep(Call.PAUSE_MIN); // A burst of events needs one round of reads.
+                        stream.collect(Call.PAUSE_MIN); // A burst of events needs one round of reads.
                     }
                 }
             } catch (IOException | HoldfastException e) {
@@ -147,7 +147,7 @@ final class Follower {
         if (response.status == 401 && transport.credentials.refresh()) {
             response = gateway.exchange(target, authorization(), null, READ_TIMEOUT);
         }
-        stream.poll();
+        stream.collect(0);
         checkContact();
         if (response.status != 200 && !response.isProblem("free")) {
             throw rejection(response);
