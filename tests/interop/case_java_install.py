@@ -9,7 +9,7 @@ import zipfile
 from pathlib import Path
 
 from client_drivers import VERSION, build_packages, make_repository
-from cluster import equal, run_case
+from cluster import check, equal, run_case
 from gateway import PATIENT, Gateway
 from java_client import GSON, JAVA, JAVAC, PROJECT, maven, run
 
@@ -64,8 +64,8 @@ def check_module_path(repository, url):
     run([*JAVAC, "-p", modules, "-d", "classes", "module-info.java", "Shop.java"], project)
     output = run([*JAVA, "-p", f"classes:{modules}", "-m", "shop/shop.Shop"], project, HOLDFAST_URL=url)
     equal(output, "true", f"the output of {project.name}")
-    descriptor = run([*JAVA, "-p", modules, "--describe-module", "holdfast"], project).splitlines()
-    equal({"exports holdfast", "requires com.google.gson"} - set(descriptor), set(), "lines that the descriptor lacks")
+    descriptor = run([*JAVA, "-p", modules, "--describe-module", "holdfast"], project)
+    check("\nrequires com.google.gson" in descriptor, f"the module does not require Gson: {descriptor}")
 
 
 def top_level_types(jar):

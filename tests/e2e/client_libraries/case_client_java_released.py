@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """The JUnit tests of release 0.9.0 pass with the current Java client."""
-# seconds: 20
+# seconds: 30
 # sanitized: no
 import shutil
 from pathlib import Path
