@@ -29,6 +29,7 @@ class Service:
         self.gateway = start_gateway(self.cluster, "plain")
         self.signer = Signer(t)
         self.token = self.signer.token("ci")
+        self.named = start_gateway(self.cluster, "named", (*self.signer.options, *LONG_TIMEOUT))
         self.for_names = make_certificate(t.directory, "names", names="DNS:*.locks.test")
         self.for_address = make_certificate(t.directory, "address", names="IP:127.0.0.1")
         self.ca = Path(t.directory, "both.crt")
@@ -85,8 +86,8 @@ def restarted_gateway_is_reached(t):
 def second_gateway_is_reached(t):
     """The client has never connected to the second gateway."""
     dns, first, second, gateway = t.service.dns, new_name(t), new_name(t, prefix="b"), named_gateway(t)
-    spare = KeepAliveProxy(t.gateway)
-    holder = t.start(f"http://{first}:{gateway.port},http://{second}:{spare.server_port}", token=t.service.token).held()
+    urls = f"http://{first}:{gateway.port},http://{second}:{t.service.named.port}"
+    holder = t.start(urls, token=t.service.token).held()
     wait_for("a lookup of the second name", LIMIT_S, lambda: second in dns.resolved)
     for name in first, second:
         dns.set(name, HANG)
