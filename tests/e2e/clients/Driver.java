@@ -47,6 +47,8 @@ final class Driver {
     }
 
     public static void main(String[] arguments) {
+        // The tests read standard error too, so the client's warnings get no handler.
+        System.setProperty("java.util.logging.config.file", "/dev/null");
         ACQUIRING.add(Thread.currentThread());
         Runtime.getRuntime().addShutdownHook(new Thread(() -> report(Driver::cancel)));
         report(new Driver(JsonParser.parseString(arguments[0]).getAsJsonObject())::run);
