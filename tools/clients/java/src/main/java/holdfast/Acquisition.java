@@ -189,7 +189,7 @@ final class Acquisition {
         } else {
             try {
                 release();
-            } catch (HoldfastException | VirtualMachineError e) {
+            } catch (RuntimeException | Error e) {
                 transport.workers.after(Clock.TICK, Lane.ABANDON, this::release);
             }
         }

@@ -98,7 +98,7 @@ final class Release {
         String id = requestId();
         try {
             sendEach(id, end, outcome, keep);
-        } catch (HoldfastException | VirtualMachineError e) {
+        } catch (RuntimeException | Error e) {
             if (Workers.isLocalFailure(e)) { // The caller cannot retry, because a second release does nothing.
                 transport.workers.after(0, Lane.RELEASE, () -> sendEach(id, now() + Call.CLEANUP_TIME, outcome, keep));
             }

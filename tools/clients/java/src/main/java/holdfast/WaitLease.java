@@ -79,7 +79,7 @@ final class WaitLease {
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         } catch (RuntimeException | Error e) {
-            if (e instanceof VirtualMachineError) {
+            if (Workers.isShortage(e)) {
                 throw e;
             }
         }

@@ -49,13 +49,12 @@ public final class Watch implements AutoCloseable {
             });
         } catch (InterruptedException e) {
             closed = true;
-        } catch (RuntimeException e) {
-            failure = e;
-        } catch (Error e) {
-            if (e instanceof VirtualMachineError) {
+        } catch (RuntimeException | Error e) {
+            if (Workers.isShortage(e)) {
                 throw e; // The worker starts the watch again.
             }
-            failure = new HoldfastException("cannot " + follower.action + ": " + e, 0, e);
+            failure = e instanceof RuntimeException cause ? cause
+                : new HoldfastException("cannot " + follower.action + ": " + e, e);
         }
         changed.release();
     }

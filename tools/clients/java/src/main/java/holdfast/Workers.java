@@ -26,6 +26,12 @@ final class Workers {
     // A task waits for its subtasks, so sharing a bounded pool with them could deadlock.
     private final Map<Lane, ExecutorService> subtasks = new EnumMap<>(Lane.class);
 
+    static {
+        // Loading a class needs memory, so the classes that recovery from a full heap uses are loaded in advance.
+        isLocalFailure(new HoldfastException(""));
+        LockSupport.parkNanos(0);
+    }
+
     Workers() {
         for (Lane lane : Lane.values()) {
             tasks.put(lane, newPool(lane));
@@ -62,10 +68,18 @@ final class Workers {
         return tasks.get(lane).submit(task);
     }
 
+    /**
+     * Returns whether the JVM lacks memory or threads. If the heap is full, try-with-resources can wrap the error in an
+     * IllegalArgumentException, because the JVM throws one instance repeatedly.
+     */
+    static boolean isShortage(Throwable failure) {
+        return failure instanceof VirtualMachineError
+            || !(failure instanceof HoldfastException) && failure.getCause() instanceof VirtualMachineError;
+    }
+
     /** Returns whether the cause lies in this process, such as a full heap or a token supplier that has thrown. */
     static boolean isLocalFailure(Throwable failure) {
-        return failure instanceof VirtualMachineError
-            || failure instanceof HoldfastException e && e.status() == 0 && e.getCause() != null;
+        return isShortage(failure) || failure instanceof HoldfastException e && e.status() == 0 && e.getCause() != null;
     }
 
     /** Waits on the same thread between attempts, because scheduling a retry would need memory. */
@@ -74,12 +88,11 @@ final class Workers {
             try {
                 task.run();
                 return;
-            } catch (HoldfastException e) {
-                if (!isLocalFailure(e) || attempt >= ATTEMPTS_MAX) {
+            } catch (RuntimeException | Error e) {
+                // A shortage can last for any time, so its attempts have no limit.
+                if (!isLocalFailure(e) || attempt >= ATTEMPTS_MAX && !isShortage(e)) {
                     throw e;
                 }
-            } catch (VirtualMachineError ignored) {
-                // A shortage of memory or threads can last for any time, so these attempts have no limit.
             }
             LockSupport.parkNanos(Clock.TICK);
             if (Thread.currentThread().isInterrupted()) { // The task is cancelled, or the client is closed.

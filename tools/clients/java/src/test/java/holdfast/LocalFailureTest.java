@@ -186,7 +186,7 @@ class LocalFailureTest extends GatewayFixture {
     }
 
     @Test
-    void watchSurvivesAFailedThreadStart() throws Exception {
+    void watchSurvivesAFullHeap() throws Exception {
         client.lock(name, LONG);
         var failures = new AtomicInteger();
         var credentials = new Credentials(null, () -> "token");
@@ -195,7 +195,8 @@ class LocalFailureTest extends GatewayFixture {
         Thread test = Thread.currentThread();
         failing.workers.threads = task -> { // The watch's own thread starts another one for the token supplier.
             if (Thread.currentThread() != test && failures.getAndIncrement() == 0) {
-                throw new OutOfMemoryError("unable to create native thread");
+                // This is how try-with-resources reports an error that it receives twice.
+                throw new IllegalArgumentException("Self-suppression not permitted", new OutOfMemoryError());
             }
             return real.newThread(task);
         };
