@@ -5,6 +5,7 @@ import java.util.Optional;
 import java.util.Scanner;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.logging.LogManager;
 import java.util.logging.Logger;
 import net.javacrumbs.shedlock.core.DefaultLockingTaskExecutor;
 import net.javacrumbs.shedlock.core.LockConfiguration;
@@ -30,6 +31,7 @@ final class Commands {
 
     public static void main(String[] args) {
         var commands = new Commands();
+        LogManager.getLogManager().reset(); // The test would read the warnings of the client as results.
         LOG.setFilter(entry -> !commands.logged.add(entry.getLevel() + " " + entry.getMessage()));
         commands.serve();
     }
