@@ -4,6 +4,8 @@ const { LockBusyError, key } = require("holdfast");
 // The CommonJS and ES modules of node-cron have separate lists of tasks.
 const modules = [require("node-cron")];
 import("node-cron").then((esm) => modules.push(esm));
+// A destroyed task is no longer listed, but its process can still request a run, and then receives no reply.
+const knownNames = new Set();
 
 exports.HoldfastCoordinator = class {
   #runs = new Map();
@@ -48,7 +50,8 @@ class RunWatch {
 
   constructor(name, time) {
     const tasks = modules.flatMap((cron) => [...cron.getTasks().values()]).filter((task) => task.name === name);
-    this.#isKnown = tasks.length > 0;
+    if (tasks.length > 0) knownNames.add(name);
+    this.#isKnown = knownNames.has(name);
     if (!this.#isKnown) {
       process.emitWarning(`cannot watch the task ${name}, which keeps its lock if its process dies: it is not listed ` +
         "in node-cron; make coordinator.cjs load the same copy of node-cron as the application");
