@@ -2,7 +2,7 @@
 """The guide's setup for node-cron passes the adapters' table, with inline and with background tasks.
 
 A background task's lock also ends in the cases that node-cron does not report, but never while its process works."""
-# seconds: 60
+# seconds: 80
 # sanitized: no
 # variants: inline background
 import os
@@ -37,6 +37,27 @@ class Inline(Row):
 
     def command(self, app, host, at_least):
         return node_cron(app, app.root / host, at_least)
+
+    def test_scheduler_exits_after_the_task_is_stopped_during_a_run(self):
+        app = self.application("task-stopped")
+        argv = self.command(app, "a", 1)
+        edit_main(app, "cron.shutdown()", "task.stop()")
+        app.long.touch()
+        scheduler = self.launch(app, "a", argv)
+        app.wait_runs(1, "long-runs")
+        self.stop(scheduler)
+        wait_skips(self.start(app, "b"), 2)
+        equal(app.runs(), ["a"], "the runs during the stop")
+        app.long.unlink()
+        scheduler.check_exit()
+        wait_for("a run on the other host", RELEASE_S, lambda: "b" in app.runs())
+
+    def test_sigterm_to_every_process_releases_the_lock(self):
+        app = self.application("group")
+        scheduler = self.start_long_run(app)
+        os.killpg(scheduler.pid, signal.SIGTERM)  # As systemd does by default.
+        scheduler.check_exit()
+        wait_release(app)
 
     def test_stop_during_the_random_delay_releases_the_lock(self):
         app = self.application("delayed")
@@ -96,8 +117,8 @@ class Background(Inline):
 
     def test_process_that_survives_its_stop_keeps_the_lock(self):
         app = self.application("survivor")
-        argv = self.command(app, "a", 1, BLOCKING_WORK, 'process.on("SIGTERM", () => setImmediate(process.exit));')
-        edit_main(app, "task.stop()", "task.stop().catch(console.log)")
+        setup = 'process.on("SIGTERM", () => setImmediate(process.exit));'
+        argv = self.command(app, "a", 1, BLOCKING_WORK, setup)
         scheduler, worker = self.launch_long_run(app, argv)
         self.stop(scheduler)
         rival = self.start(app, "b")
