@@ -12,7 +12,6 @@ import java.security.cert.CertificateException;
 import java.security.cert.CertificateFactory;
 import java.util.List;
 import java.util.regex.Pattern;
-import java.util.stream.Collectors;
 import javax.net.ssl.SNIHostName;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLEngine;
@@ -22,7 +21,7 @@ import javax.net.ssl.TrustManagerFactory;
 final class Trust {
     // A byte order mark can precede a block. A block without its end also matches, so that it causes an error.
     private static final Pattern CERTIFICATE = Pattern.compile(
-        "(?m)^(?:\\xef\\xbb\\xbf)?(-----BEGIN ((?:X509 )?CERTIFICATE|PKCS7)-----[^-]*(?:-----END \\2-----)?)");
+        "(?m)^(?:\\xef\\xbb\\xbf)?(-----BEGIN ((?:X509 )?CERTIFICATE|PKCS7)-----[^-]*(-----END \\2-----)?)");
 
     private final Path file;
     private volatile SSLContext context;
@@ -70,11 +69,15 @@ final class Trust {
     }
 
     /** Omits the other blocks of a PEM file, such as a CRL or a key, which the JDK rejects. DER stays as it is. */
-    private static byte[] certificateBlocks(byte[] content) {
-        String text = new String(content, StandardCharsets.ISO_8859_1);
-        String blocks = CERTIFICATE.matcher(text).results().map(block -> block.group(1) + "\n")
-            .collect(Collectors.joining());
-        return blocks.isEmpty() ? content : blocks.getBytes(StandardCharsets.ISO_8859_1);
+    private static byte[] certificateBlocks(byte[] content) throws CertificateException {
+        var blocks = new StringBuilder();
+        for (var block = CERTIFICATE.matcher(new String(content, StandardCharsets.ISO_8859_1)); block.find();) {
+            if (block.group(3) == null) { // Java 27 would silently skip it.
+                throw new CertificateException("a PEM certificate is incomplete");
+            }
+            blocks.append(block.group(1)).append('\n');
+        }
+        return blocks.isEmpty() ? content : blocks.toString().getBytes(StandardCharsets.ISO_8859_1);
     }
 
     private SSLContext current() {
