@@ -2,7 +2,8 @@
 """Each client, installed from its package, runs its example programs unchanged through nginx and HAProxy.
 
 The proxies have the configurations of packaging/proxy, with HTTPS on both sides and two gateways behind them.  The
-examples get the URL, the CA and the password from the environment."""
+examples get the URL, the CA and the password from the environment.  Java has no example programs, so it runs
+only the tests that use the driver."""
 # seconds: 40
 # sanitized: no
 import base64
@@ -105,6 +106,15 @@ def names_reach_the_gateway_unchanged(s):
         s.gateway.release(name, "rival")
 
 
+def watch_follows_a_lock(s):
+    with Driver(s.programs["driver"], s.url, "watched", op="watch") as watcher:
+        watcher.expect("state")
+        s.gateway.acquire("watched", "rival")
+        # On a busy host, the watch can report an outage first.
+        wait_for("the watch to report the holder", LIMIT_S, lambda: "rival" in watcher.expect("state"))
+        s.gateway.release("watched", "rival")
+
+
 def connections_opened():
     """Return the number of TCP connections that have been opened in the test's network namespace."""
     names, values = (line.split() for line in Path("/proc/net/snmp").read_text().splitlines() if line[:4] == "Tcp:")
@@ -154,13 +164,20 @@ def main(t):
     ca_file, urls = start_proxies(t, gateways)
     os.environ.update(HOLDFAST_CA_FILE=ca_file, HOLDFAST_BASIC_AUTH=LOGIN)
     packages = build_packages(t)
-    for language in (language for language in EXAMPLES if language in LANGUAGES):
+    for language in LANGUAGES:
+        if language not in EXAMPLES and language != "java":
+            continue
         driver = install(t, language, packages, "package")
-        programs = {"driver": driver, **build_examples(language, driver)}
+        programs = {"driver": driver}
+        tests = [connections_are_reused_on_both_sides, names_reach_the_gateway_unchanged]
+        if language in EXAMPLES:
+            programs.update(build_examples(language, driver))
+            tests += [next_candidate_becomes_leader, job_runs_once_per_period, lock_is_handed_over,
+                      semaphore_shows_its_limit, pool_grants_one_and_waits_for_two]
+        else:
+            tests.append(watch_follows_a_lock)
         for proxy, url in urls.items():
-            for test in (connections_are_reused_on_both_sides, names_reach_the_gateway_unchanged,
-                         next_candidate_becomes_leader, job_runs_once_per_period, lock_is_handed_over,
-                         semaphore_shows_its_limit, pool_grants_one_and_waits_for_two):
+            for test in tests:
                 print(f"{language}, {proxy}: {test.__name__}", flush=True)
                 test(Scenario(programs, url, gateways[0]))
 
