@@ -2,6 +2,7 @@
 """The guide's beans for ShedLock pass the adapters' table in Debian's Spring, with test doubles for ShedLock."""
 # seconds: 40
 # sanitized: no
+# unstable: openjdk-27-jdk-headless libgoogle-gson-java libspring-context-java
 import re
 from pathlib import Path
 
