@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """After a policy change, locks of a session stay held.  A lease lasts until its deadline, and its holder then reports
-the denial instead of an outage."""
-# seconds: 30
+the denial instead of an outage.  So does a job whose certificate is revoked."""
+# seconds: 40
 import errno
 import fcntl
 import os
@@ -140,6 +140,19 @@ def repaired_policy_saves_the_lease_and_an_outage_is_no_denial(s):
     check("did not respond" in text and "denied" not in text, f"the job reports: {text}")
 
 
+def revoked_certificate_is_named(s):
+    jobs = s.jobs("revoked-plain", "--ttl", TTL) + s.jobs("revoked-lease", "--ttl", TTL, "--at-least", "1s")
+    finishing = Job(s, "direct", "revoked-finishing", "--ttl", "10m")
+    for job in *jobs, finishing:
+        job.wait_started()
+    s.c.cli("cert", "revoke", "client/job", "mount/host-a", "--force")
+    for job in jobs:
+        job.expect(79, True)
+    finishing.finish(is_denied=True)
+    for job in *jobs, finishing:
+        check("is revoked" in job.log.read_text(), f"{job.name} reports: {job.log.read_text()}")
+
+
 def file_mode_is_not_blamed_on_the_policy(s):
     os.chmod(s.m.dir, 0o700)
     done = subprocess.run([s.holdfast, "renew", "job", "--token", "1", "--mount", s.m.dir], user=USER, cwd="/",
@@ -156,6 +169,7 @@ def main(t):
     holds_after_a_policy_change(s, "narrow", NARROW)
     holds_after_a_policy_change(s, "unbound", NOTHING)
     repaired_policy_saves_the_lease_and_an_outage_is_no_denial(s)
+    revoked_certificate_is_named(s)
 
 
 if __name__ == "__main__":

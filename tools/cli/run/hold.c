@@ -265,6 +265,15 @@ const char *run_hold_denial(const struct run *r)
     return NULL;
 }
 
+char *run_connection_denial(const struct run *r)
+{
+    char why[CLIENT_REASON_BYTES];
+    if (!client_info(r->cli->client).refused)
+        return NULL;
+    client_reason(r->cli->client, why, sizeof why);
+    return xasprintf("the connection was denied: %s", why);
+}
+
 bool run_hold_is_live(const struct run *r)
 {
     return run_hold_deadline_boot_ns(r) > now_boot_ns() && !r->child.state->is_lost;
@@ -336,11 +345,18 @@ bool run_hold_was_taken(struct run *r)
     return r->was_taken;
 }
 
+/* cli_run() returns before any timeout if all nodes deny the connection.  A lost lock already has
+ * its message. */
+static bool has_release_failed(const struct run *r)
+{
+    return r->timed_out || (r->held && !r->lost && cli_is_refused(r->cli));
+}
+
 static void warn_not_released(const struct run *r)
 {
-    (void)cli_fail(0,
-                   "cannot release the locks because the cluster does not respond; they expire "
-                   "within %llu ms",
+    AUTO_FREE char *denial = run_connection_denial(r);
+    (void)cli_fail(0, "cannot release the locks because %s; they expire within %llu ms",
+                   denial != NULL ? denial : "the cluster does not respond",
                    (unsigned long long)longest_ttl_ms(r));
 }
 
@@ -359,7 +375,7 @@ void run_release(struct run *r)
         r->cli->interrupted = false; /* Leases outlive the session, so wait despite a signal. */
     (void)send_for_each(
         r, &command); /* If interrupted, session-bound holds expire with the session. */
-    if (r->timed_out)
+    if (has_release_failed(r))
         warn_not_released(r);
     else if (r->denial[0] != '\0' && r->held && !r->lost) /* Otherwise the cause is reported. */
         warn_denied(r, "release the locks");
@@ -386,7 +402,7 @@ void run_release_and_close(struct run *r)
     (void)uv_timer_start(&r->message_timer, on_close_timeout, response_ms(r), 0); /* Cannot fail. */
     (void)cli_run(r->cli, &r->all_replied);
     (void)uv_timer_stop(&r->message_timer);
-    if (r->timed_out)
+    if (has_release_failed(r))
         warn_not_released(r);
 }
 

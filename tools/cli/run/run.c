@@ -100,6 +100,9 @@ static char *explain_loss(const struct run *r, const char *why)
         return xstrdup(why);
     if (r->cli->socket != NULL && access(r->cli->socket, F_OK) < 0 && errno == ENOENT)
         return xstrdup("expired after the file system was unmounted");
+    AUTO_FREE char *refusal = run_connection_denial(r);
+    if (refusal != NULL)
+        return xasprintf("expired because %s", refusal);
     if (run_hold_denial(r) != NULL)
         return xasprintf("expired because its renewal was denied: %s", run_hold_denial(r));
     return xstrdup(why);

@@ -449,6 +449,10 @@ int run_renew_lease(struct run *r, unsigned i, client_result_cb cb, void *arg);
 /* Return why the cluster has denied the renewal of a lease, or NULL. */
 const char *run_hold_denial(const struct run *r);
 
+/* If the nodes deny the connection, for example to a revoked certificate, return a message that
+ * the caller frees.  Otherwise return NULL. */
+char *run_connection_denial(const struct run *r);
+
 /* Return true if the locks are still valid according to the local clock. */
 bool run_hold_is_live(const struct run *r);
 
