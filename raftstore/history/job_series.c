@@ -12,10 +12,11 @@
 /* job_series.tier stores these numbers. */
 enum tier { TIER_NONE, TIER_ANY, TIER_FAILED, TIER_REPEATED, TIER_SCHEDULED, TIER_RECURRING };
 
+/* A first run does not show whether a name is unique, so TIER_ANY has room for all of a user's real jobs. */
 static const struct {
     unsigned per_user, total;
 } slots[] = {
-    [TIER_ANY] = {20, 400},        [TIER_FAILED] = {100, 600},      [TIER_REPEATED] = {50, 400},
+    [TIER_ANY] = {500, 2000},      [TIER_FAILED] = {100, 600},      [TIER_REPEATED] = {50, 400},
     [TIER_SCHEDULED] = {200, 600}, [TIER_RECURRING] = {1000, 2000},
 };
 

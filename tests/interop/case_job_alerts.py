@@ -65,15 +65,15 @@ def main(t):
 
     # A service retries unique names through a gateway, as the libraries do.  The first failure of a new job alerts.
     g = Gateway(c, options=PATIENT).wait_ready()
-    for i in range(2 * 200):
+    for i in range(2 * 680):
         token = g.acquire(f"cart-{i // 2}", f"worker-{i}", job="scheduled").json["token"]
         equal(g.release(f"cart-{i // 2}", f"worker-{i}", token=token, outcome="failed").status, 200, "release")
     run_job(c, "new", 1)
     expect("new", "HoldfastJobFailed")
     expect("/other jobs of http/", "HoldfastJobFailed")
 
-    # The user of the real jobs runs more unique names than it has slots for: 20 for any job, and 100 for failed ones.
-    for i in range(130):
+    # The user of the real jobs runs more unique names than it has slots for: 500 for any job, and 100 for failed ones.
+    for i in range(610):
         run_job(c, f"order-{i}", 1)
     c.nodes[1].kill()
     c.nodes[1].start(env=clock.env)
@@ -81,10 +81,10 @@ def main(t):
     expect("order-0", "HoldfastJobFailed")
     expect("monthly", "HoldfastJobFailed")
     names = {key.split('"')[1] for key in job_metrics(address)}
-    check(100 <= sum(name.startswith("order-") for name in names) <= 120, f"the exported names are {names}")
-    check(150 <= sum(name.startswith("cart-") for name in names) <= 170, f"the exported names are {names}")
+    check(580 <= sum(name.startswith("order-") for name in names) <= 600, f"the exported names are {names}")
+    check(630 <= sum(name.startswith("cart-") for name in names) <= 650, f"the exported names are {names}")
     [others] = [name for name in names if name.startswith("/other jobs of ") and "http/" not in name]
-    expect("order-129")
+    expect("order-609")
     expect(others, "HoldfastJobFailed")
     c.nodes[1].kill()
     with contextlib.closing(sqlite3.connect(Path(c.nodes[1].data, "history.db"))) as db:

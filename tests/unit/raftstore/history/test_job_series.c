@@ -77,7 +77,7 @@ static void test_unique_names_are_bounded_and_leave_real_jobs_their_metrics(void
 {
     static const struct {
         unsigned n_runs, status, n_series;
-    } floods[] = {{1, 0, 20}, {1, 1, 120}, {2, 0, 70}, {2, 1, 170}, {3, 1, 370}};
+    } floods[] = {{1, 0, 500}, {1, 1, 600}, {2, 0, 550}, {2, 1, 650}, {3, 1, 850}};
     (void)state;
     for (size_t i = 0; i < sizeof floods / sizeof floods[0]; i++) {
         history_rig_open(&rig, 2);
@@ -101,7 +101,7 @@ static void test_new_daily_job_gets_metrics_although_its_user_floods(void **stat
 {
     (void)state;
     history_rig_open(&rig, 256);
-    (void)flood(400, 3, 1);
+    (void)flood(900, 3, 1);
     rig.at.stamp_ns += 2 * DAY_NS;
     run("shop", "nightly", 1, 0);
     assert_int_equal(metrics("nightly").start_ns, 0);
@@ -137,17 +137,17 @@ static void test_each_login_has_its_own_slots_whatever_its_owner_ids(void **stat
 {
     (void)state;
     history_rig_open(&rig, 256);
-    for (unsigned i = 0; i < 100; i++) {
+    for (unsigned i = 0; i < 600; i++) {
         char owner[32];
-        (void)snprintf(owner, sizeof owner, "http/%s/%u", i < 99 ? "shop" : "bank", i);
+        (void)snprintf(owner, sizeof owner, "http/%s/%u", i < 599 ? "shop" : "bank", i);
         history_rig_hold(&rig, owner, NS_PER_S,
                          (struct lock_record){.ending = LOCK_ENDING_RELEASED,
                                               .job = LOCK_JOB_ON_DEMAND,
                                               .outcome = LOCK_OUTCOME_EXITED,
                                               .texts = {[RECORD_OWNER] = bytes_str(owner)}});
     }
-    assert_int_equal(scrape().n_jobs, 20 + 1);
-    assert_int_not_equal(metrics("http/bank/99").success_ns, 0);
+    assert_int_equal(scrape().n_jobs, 500 + 1);
+    assert_int_not_equal(metrics("http/bank/599").success_ns, 0);
     history_rig_close(&rig);
 }
 
@@ -155,7 +155,7 @@ static void test_forgotten_jobs_free_their_slots(void **state)
 {
     (void)state;
     history_rig_open(&rig, 256);
-    assert_int_equal(flood(100, 1, 0), 20);
+    assert_int_equal(flood(600, 1, 0), 500);
     rig.at.stamp_ns += 131 * DAY_NS;
     run("bank", "other", 0, 0);
     assert_int_equal(scrape().n_jobs, 1);
