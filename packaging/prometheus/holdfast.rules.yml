@@ -280,15 +280,20 @@ groups:
           runbook_url: docs/alerts.md#holdfastlostholds
 
       # The minute leaves time for HoldfastNoLeader, which is the page for the losses of an outage.
+      # A host that also runs a voter pages through HoldfastNoMajoritySoon.  If that alert has lasted for 15 minutes,
+      # a new loss has another cause.
       - alert: HoldfastHostLostLocks
         expr: |
           count by (cluster) (count by (cluster, host) (ALERTS{alertname="HoldfastLostHolds", holder="mount", reason="expired"}))
             unless on (cluster) max_over_time(ALERTS{alertname="HoldfastNoLeader"}[10m])
+            unless on (cluster) (
+              (ALERTS{alertname="HoldfastNoMajoritySoon"} or max_over_time(ALERTS{alertname="HoldfastNoMajoritySoon", alertstate="firing"}[10m]))
+                unless on (cluster) (ALERTS{alertname="HoldfastNoMajoritySoon"} and ALERTS{alertname="HoldfastNoMajoritySoon"} offset 15m))
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.cluster }}: the mounts of {{ $value }} host(s) lost their locks"
-          description: A host is down or cannot reach the cluster. The HoldfastLostHolds warnings name the hosts and their users.
+          description: A host is down or cannot reach the cluster, or a program has outlasted its lease. The HoldfastLostHolds warnings name the hosts and their users.
           runbook_url: docs/alerts.md#holdfasthostlostlocks
 
       - alert: HoldfastJeopardy

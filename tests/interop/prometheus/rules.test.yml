@@ -159,6 +159,41 @@ tests:
         eval_time: 17m
         exp_samples: []
 
+  - name: a failed host that has a node and a mount with locks pages once
+    interval: 1m
+    input_series:
+      # The host stays down.
+      - {series: 'holdfast_node_voters{cluster="dead",instance="a"}', values: "3x50"}
+      - {series: 'holdfast_node_voters_in_touch{cluster="dead",instance="a"}', values: "3x4 2x45"}
+      - {series: 'holdfast_node_lock_loss_timestamp_seconds{cluster="dead",instance="a",user="c:1",host="c",holder="mount",reason="expired"}', values: "_x5 300x45"}
+      # The host returns after five minutes.
+      - {series: 'holdfast_node_voters{cluster="repaired",instance="a"}', values: "3x50"}
+      - {series: 'holdfast_node_voters_in_touch{cluster="repaired",instance="a"}', values: "3x4 2x4 3x40"}
+      - {series: 'holdfast_node_lock_loss_timestamp_seconds{cluster="repaired",instance="a",user="c:1",host="c",holder="mount",reason="expired"}', values: "_x5 300x45"}
+      # The host returns before the missing voter pages.
+      - {series: 'holdfast_node_voters{cluster="rebooted",instance="a"}', values: "3x50"}
+      - {series: 'holdfast_node_voters_in_touch{cluster="rebooted",instance="a"}', values: "3x4 2 3x44"}
+      - {series: 'holdfast_node_lock_loss_timestamp_seconds{cluster="rebooted",instance="a",user="c:1",host="c",holder="mount",reason="expired"}', values: "_x5 300x45"}
+      # Only the mount knows of a lost lease, and reports it after the partition.
+      - {series: 'holdfast_node_voters{cluster="partitioned",instance="a"}', values: "3x50"}
+      - {series: 'holdfast_node_voters_in_touch{cluster="partitioned",instance="a"}', values: "3x4 2x24 3x20"}
+      - {series: 'up{cluster="partitioned",instance="c",job="holdfast-mount"}', values: "1x4 0x24 1x20"}
+      - {series: 'holdfast_mount_lock_loss_timestamp_seconds{cluster="partitioned",instance="c",job="holdfast-mount",user="c:1",host="c",holder="mount",reason="expired"}', values: "_x30 345x20"}
+      # Another host fails much later, which is a second cause.
+      - {series: 'holdfast_node_voters{cluster="two",instance="a"}', values: "3x50"}
+      - {series: 'holdfast_node_voters_in_touch{cluster="two",instance="a"}', values: "3x4 2x45"}
+      - {series: 'holdfast_node_lock_loss_timestamp_seconds{cluster="two",instance="a",user="w:1",host="w",holder="mount",reason="expired"}', values: "_x30 1800x20"}
+    promql_expr_test:
+      - expr: count by (cluster, alertname) (max_over_time(ALERTS{alertstate="firing", severity="page"}[1h]))
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{cluster="dead", alertname="HoldfastNoMajoritySoon"}', value: 1}
+          - {labels: '{cluster="repaired", alertname="HoldfastNoMajoritySoon"}', value: 1}
+          - {labels: '{cluster="rebooted", alertname="HoldfastHostLostLocks"}', value: 1}
+          - {labels: '{cluster="partitioned", alertname="HoldfastNoMajoritySoon"}', value: 1}
+          - {labels: '{cluster="two", alertname="HoldfastNoMajoritySoon"}', value: 1}
+          - {labels: '{cluster="two", alertname="HoldfastHostLostLocks"}', value: 1}
+
   - name: a broken lock does not page
     interval: 1m
     input_series:
