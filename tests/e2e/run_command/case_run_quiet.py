@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A skipped `holdfast run --quiet` prints nothing, but one whose command starts still warns about its host."""
+"""A skipped `holdfast run --quiet` prints nothing, but one whose command starts still prints its warnings."""
 # seconds: 3
 # sanitized: no
 import subprocess
@@ -27,6 +27,15 @@ def main(t: Test) -> None:
                                   capture_output=True, text=True, timeout=SECONDS, check=False)
             equal(done.returncode, status, f"exit status for {name} ({done.stderr})")
             check(warning in done.stderr if status == 0 else done.stderr == "", f"{name} printed {done.stderr!r}")
+    bench.end(held)
+
+    name = ".wait=1s/job"
+    argv = bench.argv("--wait", "0", "--quiet", name, "--", "true")
+    done = subprocess.run(argv, capture_output=True, text=True, timeout=SECONDS, check=False)
+    check(done.returncode == 0 and done.stderr.count("lock of its own") == 1, f"a run of {name}: {done}")
+    held = bench.listener(name)
+    done = subprocess.run(argv, capture_output=True, text=True, timeout=SECONDS, check=False)
+    equal((done.returncode, done.stderr), (75, ""), f"a skipped run of {name}")
     bench.end(held)
 
 

@@ -137,6 +137,8 @@ int run_resolve_arguments(struct run *r)
     for (unsigned i = 0; i < r->n_words; i++) {
         RETURN_IF_FAILED(r->by_name ? place_of_name(r->words[i], r->opt->tree, &r->places[i])
                                     : resolve_path(r, i, &first_device));
+        if (r->by_name && !r->opt->quiet)
+            cli_warn_wait_name(r->words[i]);
         if (r->by_name)
             cli_warn_outside_volume(r->cli, r->words[i]);
         paths[i] = r->places[i].path;

@@ -315,7 +315,6 @@ int place_of_name(const char *name, bool tree, struct place *ret)
 {
     *ret =
         (struct place){.path = tree ? file_of_tree(name) : xstrdup(name), .creates_parents = true};
-    cli_warn_wait_name(name);
     return check_name(name, ret->path, tree);
 }
 

@@ -450,6 +450,9 @@ static int hold_and_run(struct run *r)
 {
     struct span *span = cli_tracing_span(r->cli, "run");
     int code = hold_and_run_it(r);
+    /* Cron would mail this warning for a skipped run, and printing can block, so it comes last. */
+    for (unsigned i = 0; i < r->n_words && r->by_name && r->opt->quiet && r->child.pid != 0; i++)
+        cli_warn_wait_name(r->words[i]);
     span_text(span, "holdfast.lock", bytes_str(r->places[r->grant.index[0]].path));
     span_text(span, "process.command", bytes_str(r->command[0]));
     span_number(span, "process.exit.code", code);
