@@ -132,7 +132,7 @@ static void test_jobs_that_ran_once_do_not_displace_the_metrics_of_a_daily_job(v
     hold_names(HISTORY_JOBS_MAX + 100, NS_PER_S, job);
     assert_int_equal(n_records("nightly"), 3);
     struct history_status status = history_status(rig.history);
-    assert_int_equal(status.n_jobs, 1 + 20); /* A user has 20 slots for names that ran once. */
+    assert_int_equal(status.n_jobs, 1 + 500); /* A user has 500 slots for names that ran once. */
     assert_true(bytes_equal(status.jobs[0].path, bytes_str("nightly")));
     assert_int_equal(status.jobs[0].interval_ns, DAY_NS);
     history_rig_close(&rig);
