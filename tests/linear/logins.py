@@ -65,7 +65,7 @@ def certain_end(birth, changes):
     return min(times, default=FOREVER)
 
 
-def judge(changes, probes):
+def find_violations(changes, probes):
     """Return a message for each probe with a wrong status."""
     by_user = collections.defaultdict(list)
     for change in changes:
@@ -100,8 +100,8 @@ def judge(changes, probes):
     return wrong
 
 
-def judge_directory(directory):
-    """Return the lines of a summary and the messages of judge().  Both are empty for a run without users."""
+def check_directory(directory):
+    """Return the lines of a summary and the violations.  Both are empty for a run without users."""
     path = os.path.join(directory, FILE_NAME)
     if not os.path.exists(path):
         return [], []
@@ -113,5 +113,6 @@ def judge_directory(directory):
     def counts(values):
         return ", ".join(f"{value}: {n}" for value, n in sorted(collections.Counter(values).items()))
 
-    return [f"changes of users: {counts(f'{c.verb} {c.outcome}' for c in changes)}",
-            f"statuses of logins (0 is no response): {counts(p.status for p in probes)}"], judge(changes, probes)
+    summary = [f"changes of users: {counts(f'{c.verb} {c.outcome}' for c in changes)}",
+               f"statuses of logins (0 is no response): {counts(p.status for p in probes)}"]
+    return summary, find_violations(changes, probes)

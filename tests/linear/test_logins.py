@@ -2,7 +2,7 @@
 """The checker of logins reports each kind of wrong status, and accepts what a correct cluster can do."""
 import unittest
 
-from logins import Change, Probe, judge
+from logins import Change, Probe, find_violations
 
 ADD = Change("add", "pay", "ok", 10, 20, login=1)
 REMOVE = Change("remove", "pay", "ok", 50, 60)
@@ -13,7 +13,7 @@ VALID, ENDED = "a valid login got 401", "an ended login worked"
 
 
 def faults(changes, *probes):
-    return [message.split(":")[0] for message in judge(changes, probes)]
+    return [message.split(":")[0] for message in find_violations(changes, probes)]
 
 
 def probe(login, status, time, gateway="g1", **more):
