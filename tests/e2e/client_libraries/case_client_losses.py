@@ -76,7 +76,7 @@ def end_of_a_job_reports_a_loss(t):
 
 
 def outage_is_a_loss(service, drivers):
-    """Cluster time stands still while the node is down, so the leases outlast their holders' deadlines."""
+    """Cluster time is paused while the node is down, so the leases outlast their holders' deadlines."""
     trials = [Trial(service, argv, f"{language}-outage") for language, argv in drivers.items()]
     try:
         holders = [hold(trial, ttl=TTL) for trial in trials]

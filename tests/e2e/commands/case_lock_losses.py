@@ -122,7 +122,7 @@ def failover_and_replay_change_nothing(s, m):
 
 
 def outage_costs_each_kind_of_lock(s):
-    """Cluster time stands still, so the nodes learn of no loss unless its holder reports it or stays away."""
+    """Cluster time is paused, so the nodes learn of no loss unless its holder reports it or stays away."""
     takers = {"flock": lambda m: lock(m.path("a")), "fcntl": lambda m: lock(m.path("b"), fcntl.lockf),
               "wait": lambda m: os.open(m.path(".wait=30s/c"), os.O_RDWR), "kept": lambda m: m.acquire("d")}
     idle, mounts = s.mount("idle", SHORT), {host: s.mount(host, SHORT + ",keep") for host in takers}
