@@ -9,6 +9,7 @@
  * in it. The window opens once all clients have a session and have run for WARMUP_MS. */
 #include "raftstore/base/clock.h"
 #include "tools/bench/holdfast_bench/histogram.h"
+#include "tools/bench/peers_load/fibers.h"
 #include "tools/bench/peers_load/load.h"
 
 #include <errno.h>
@@ -297,9 +298,27 @@ static _Noreturn void fail_setup(struct load_client c, const char *what, int sta
     _exit(1);
 }
 
+/* The clients that run as threads or fibers of this process. */
+static struct load_client clients[LOAD_CLIENTS_MAX];
+
+static void run_fiber(unsigned number)
+{
+    (void)client_main(&clients[number]);
+}
+
+static _Noreturn void run_fibers(const struct load_options *o, struct load_shared *sh)
+{
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+    for (unsigned i = 0; i < o->clients; i++)
+        clients[i] = make_client(o, sh, i);
+    int r = fibers_run(o->clients, run_fiber, o->service->exchange);
+    if (r != 0)
+        fail_setup(clients[0], "start the fibers", r);
+    _exit(0);
+}
+
 static _Noreturn void run_threads(const struct load_options *o, struct load_shared *sh)
 {
-    static struct load_client clients[LOAD_CLIENTS_MAX];
     static pthread_t threads[LOAD_CLIENTS_MAX];
     gid_t group = o->threads_uid;
 
@@ -421,7 +440,8 @@ int load_run(const struct load_options *o)
 {
     struct load_shared *sh = bench_shared_alloc(sizeof *sh + o->clients * sizeof sh->clients[0]);
     pid_t *pids = calloc(o->clients, sizeof *pids);
-    unsigned n_started = 0, n_processes = o->threads_uid != 0 ? 1 : o->clients;
+    bool one_process = o->threads_uid != 0 || o->service->exchange != NULL;
+    unsigned n_started = 0, n_processes = one_process ? 1 : o->clients;
 
     if (pids == NULL)
         return -ENOMEM;
@@ -436,6 +456,8 @@ int load_run(const struct load_options *o)
         }
         if (pids[n_started] > 0)
             continue;
+        if (o->service->exchange != NULL)
+            run_fibers(o, sh);
         if (o->threads_uid != 0)
             run_threads(o, sh);
         run_process(make_client(o, sh, n_started));

@@ -1,5 +1,8 @@
 /* Benchmark client for etcd over gRPC. A lock is a key created with the session's lease if absent,
- * and deleted on release. Blocking acquires use etcd's Lock and Unlock. */
+ * and deleted on release. Blocking acquires use etcd's Lock and Unlock.
+ *
+ * Each client of "etcd" has its own connection. The clients of "etcd-shared" share one connection
+ * for each target, as the threads of a process do with etcd's libraries. */
 #include "tools/bench/peers_load/grpc.h"
 #include "tools/bench/peers_load/load.h"
 
@@ -11,10 +14,14 @@
 
 struct etcd_session {
     struct grpc *grpc;
+    bool shared; /* `grpc` is one of shared_connections. */
     int64_t lease;
     ProtobufCBinaryData
         turn; /* Key returned by Lock while the lock is held, otherwise empty; owned. */
 };
+
+/* By target. They stay open until the process exits. */
+static struct grpc *shared_connections[LOAD_TARGETS_MAX];
 
 static ProtobufCBinaryData binary(const char *text)
 {
@@ -25,10 +32,31 @@ static void etcd_close(void *session)
 {
     struct etcd_session *s = session;
 
-    if (s->grpc != NULL)
+    if (s->grpc != NULL && !s->shared)
         grpc_close(s->grpc);
     free(s->turn.data);
     free(s);
+}
+
+static int connect_session(struct etcd_session *s,
+                           const struct load_options *o,
+                           unsigned client,
+                           unsigned attempt)
+{
+    const char *address = load_target(o, client, attempt);
+
+    s->shared = o->service->exchange != NULL;
+    if (!s->shared)
+        return grpc_open(address, o->timeout_ms, false, &s->grpc);
+    struct grpc **connection = &shared_connections[(client + attempt) % o->n_targets];
+    int r = *connection == NULL ? grpc_open(address, o->timeout_ms, true, connection) : 0;
+    s->grpc = *connection;
+    return r;
+}
+
+static int etcd_exchange(void)
+{
+    return grpc_exchange(shared_connections, LOAD_TARGETS_MAX);
 }
 
 static int
@@ -40,7 +68,7 @@ etcd_open(const struct load_options *o, unsigned client, unsigned attempt, void 
 
     if (s == NULL)
         return -ENOMEM;
-    int r = grpc_open(load_target(o, client, attempt), o->timeout_ms, &s->grpc);
+    int r = connect_session(s, o, client, attempt);
     request.ttl_s = LOAD_TTL_S;
     if (r == 0)
         r = grpc_call(s->grpc, "/etcdserverpb.Lease/LeaseGrant", &request.base,
@@ -161,4 +189,15 @@ const struct load_service load_etcd = {
     .acquire = etcd_acquire,
     .release = etcd_release,
     .read = etcd_read,
+};
+
+const struct load_service load_etcd_shared = {
+    .name = "etcd-shared",
+    .queues = true,
+    .open = etcd_open,
+    .close = etcd_close,
+    .acquire = etcd_acquire,
+    .release = etcd_release,
+    .read = etcd_read,
+    .exchange = etcd_exchange,
 };

@@ -1,8 +1,9 @@
-/* A minimal gRPC client: unary calls, one at a time, over one plaintext connection. */
+/* A minimal gRPC client: unary calls over plaintext connections. */
 #ifndef HOLDFAST_BENCH_PEERS_LOAD_GRPC_H
 #define HOLDFAST_BENCH_PEERS_LOAD_GRPC_H
 
 #include <protobuf-c/protobuf-c.h>
+#include <stdbool.h>
 
 struct grpc;
 
@@ -10,8 +11,9 @@ struct grpc;
  *
  * @address: "HOST:PORT" with an IPv4 address; must outlive the connection.
  * @timeout_ms: a call fails after this long without receiving data.
+ * @shared: the callers are fibers (fibers.h), and grpc_exchange() performs their I/O.
  * Return: 0 or a negative errno. */
-int grpc_open(const char *address, unsigned timeout_ms, struct grpc **ret_grpc);
+int grpc_open(const char *address, unsigned timeout_ms, bool shared, struct grpc **ret_grpc);
 
 void grpc_close(struct grpc *g);
 
@@ -26,5 +28,10 @@ int grpc_call(struct grpc *g,
               const ProtobufCMessage *request,
               const ProtobufCMessageDescriptor *reply_type,
               ProtobufCMessage **ret_reply);
+
+/* Send the pending requests of up to LOAD_TARGETS_MAX shared connections, then wait for data on any
+ * of them and process it. NULL entries are skipped.
+ * Return: 0; -ETIMEDOUT; another negative errno. */
+int grpc_exchange(struct grpc *const *connections, unsigned n);
 
 #endif

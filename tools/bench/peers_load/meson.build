@@ -5,6 +5,7 @@ load_files = files(
   'connect.c',
   'disk.c',
   'driver.c',
+  'fibers.c',
   'http.c',
   'lock_files.c',
   'main.c',
