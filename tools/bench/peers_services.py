@@ -14,6 +14,7 @@ import socket
 import subprocess
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any, Optional
 
 import slow_network
@@ -26,12 +27,14 @@ NODES = 3
 HOST = "127.0.0.1"
 NEWER_ETCD = "/usr/local/lib/holdfast-peers/usr/bin/etcd"  # Installed by tools/deps if Debian's is old.
 ZOOKEEPER_JAR = "/usr/share/java/zookeeper.jar"
+WARM_COMPILER_SHARE = 0.05  # The JIT compilers of a warm JVM use less than this share of its CPU time.
+WARM_UP_LIMIT_S = 180
 
 Endings = list[Callable[[], None]]  # To be called before the lib.Test finishes.
 
 
 class Running:
-    """A running service.  `targets` are the arguments for peers-load, with the leader first."""
+    """A running service.  `targets` are the arguments for peers-load; etcd and ZooKeeper list the leader first."""
 
     def __init__(self, targets: list[str], pids: Callable[[], list[int]],
                  leader: Optional[Callable[[], Any]] = None, enter: Optional[list[str]] = None) -> None:
@@ -67,8 +70,9 @@ def with_leader(processes: list[Any], addresses: list[str], leads: Callable[[str
                    lambda: processes[addresses.index(leader())])
 
 
-def holdfast(t: Any, way: str, _at_end: Endings, mounts: int = MOUNTS, directories: int = 0) -> Running:
-    """With `directories`, the targets are that many directories, spread over the mounts."""
+def holdfast(t: Any, way: str, _at_end: Endings, mounts: int = MOUNTS, directories: int = 0,
+             options: str = "") -> Running:
+    """With `directories`, the targets are that many directories, spread over the mounts.  `options` are the mounts'."""
     c = t.cluster(NODES).start()
     enter = []
     if way == "native":
@@ -80,10 +84,10 @@ def holdfast(t: Any, way: str, _at_end: Endings, mounts: int = MOUNTS, directori
         # The clients run as an ordinary user, who may lack access to the parent directories.
         os.chmod(t.directory, 0o755)
         enter = ["env", "-C", t.directory]
-        targets = [os.path.relpath(c.mount(f"m{i}", options="").path(".wait=30s"), t.directory)
+        targets = [os.path.relpath(c.mount(f"m{i}", options=options).path(".wait=30s"), t.directory)
                    for i in range(mounts)]
     else:
-        targets = [c.mount(f"m{i}", options="").dir for i in range(mounts)]
+        targets = [c.mount(f"m{i}", options=options).dir for i in range(mounts)]
     if directories:
         targets = [os.path.join(targets[i % mounts], f"d{i}") for i in range(directories)]
         for target in targets:
@@ -165,6 +169,32 @@ def zookeeper(t: Any, _way: str, at_end: Endings) -> Running:
             "java", "-Xmx1000m", "-cp", ZOOKEEPER_JAR, "-Dzookeeper.4lw.commands.whitelist=srvr,dump",
             "org.apache.zookeeper.server.quorum.QuorumPeerMain", config]))
     return with_leader(processes, [f"{HOST}:{port}" for port in clients], zookeeper_leads, at_end)
+
+
+def jvm_cpu_ns(pids: list[int]) -> tuple[int, int]:
+    """Return the CPU time of the JVMs' compiler threads, and that of all their threads."""
+    compilers = total = 0
+    for thread in (path for pid in pids for path in Path(f"/proc/{pid}/task").iterdir()):
+        with contextlib.suppress(OSError):  # The thread may have exited.
+            ns = int((thread / "schedstat").read_text().split()[0])
+            compilers += ns if "Compiler" in (thread / "comm").read_text() else 0
+            total += ns
+    return compilers, total
+
+
+def warm_up_jvms(running: Running, step: Callable[[], object]) -> None:
+    """Repeat `step`, a few seconds of load, until the servers' JIT compilers are nearly idle.
+
+    The rate does not show this point: it stays level for many seconds while the compilers work, and then doubles."""
+    deadline = time.monotonic() + WARM_UP_LIMIT_S
+    while True:
+        before = jvm_cpu_ns(running.pids())
+        step()
+        compilers, total = (now - then for now, then in zip(jvm_cpu_ns(running.pids()), before))
+        if compilers < WARM_COMPILER_SHARE * total:
+            return
+        lib.check(time.monotonic() < deadline,
+                  f"cannot warm up the JVMs: they still compile after {WARM_UP_LIMIT_S} s; measure on an idle host")
 
 
 def redis_answers(address: str) -> bool:

@@ -4,6 +4,7 @@ import json
 import os
 import signal
 import subprocess
+import tempfile
 import time
 from collections.abc import Callable
 from functools import partial
@@ -13,26 +14,28 @@ import harness
 import peers_services as services
 import silent_failure
 import slow_network
+from peers_bench import pid_namespace
 from peers_bench.limits import CLIENTS, FLEET_MOUNTS
-from peers_bench.table import CYCLES_ONLY, FAILOVER, Figures, short_seconds, expected_figures
+from peers_bench.table import FAILOVER, LEADER_ROWS, Figures, Rows, expected_figures, short_seconds
 
 import cluster as lib  # type: ignore[import]  # harness sets the import path.
 
 WAITING, GAP_CLIENTS = 16, 9
-NOBODY = 65534
+THREADS = ("--threads-of", "65534")  # Threads of the user nobody.
 SETTLE_S = 0.5  # Delay before measuring an idle service.
 GAP_TIMEOUT_MS = 300  # After this timeout a client tries the next server.
 GAP_LIMIT_S = 40  # The failover measurement fails if grants do not resume in this time.
 
 
 class Side(NamedTuple):
-    """A row of the table."""
+    """A service and a kind of client: a row of the table, or two if it is in LEADER_ROWS."""
     key: str
     load: str  # Service name in peers-load.
     start: Callable[[Any, str, services.Endings], services.Running]
     version: Callable[[], Optional[str]]  # Returns None if not installed.
     in_memory: bool = False  # Keep node data in memory.
-    warmup_s: int = 1
+    jvm: bool = False  # Its warm-up is long, so one cluster serves all rounds.
+    protect: bool = False  # Its mounts may send signals, so it runs in a PID namespace.
     load_options: tuple[str, ...] = ()
 
 
@@ -41,7 +44,9 @@ def of_build() -> str:
 
 
 SIDES = [
-    Side("holdfast-wait", "wait", services.holdfast, of_build, load_options=("--threads-of", str(NOBODY))),
+    Side("holdfast-wait", "wait", services.holdfast, of_build, load_options=THREADS),
+    Side("holdfast-protect", "wait", partial(services.holdfast, options="protect"), of_build, protect=True,
+         load_options=THREADS),
     Side("holdfast-reopen", "reopen", services.holdfast, of_build),
     Side("holdfast-excl", "excl", services.holdfast, of_build),
     Side("holdfast-excl-hosts", "excl", partial(services.holdfast, mounts=CLIENTS), of_build),
@@ -54,8 +59,8 @@ SIDES = [
     Side("holdfast-http", "http", services.holdfast, of_build),
     Side("holdfast-native", "native", services.holdfast, of_build),
     Side("etcd", "etcd", services.etcd, services.etcd_version),
-    # The longer warm-up lets the JVM's JIT compiler finish.
-    Side("zookeeper", "zookeeper", services.zookeeper, services.zookeeper_version, warmup_s=5),
+    Side("etcd-shared", "etcd-shared", services.etcd, services.etcd_version),
+    Side("zookeeper", "zookeeper", services.zookeeper, services.zookeeper_version, jvm=True),
     Side("redlock", "redlock", services.redlock, services.redis_version),
     Side("holdfast-memory", "reopen", services.holdfast, of_build, in_memory=True),
     Side("glusterfs", "reopen", services.glusterfs, services.glusterfs_version),
@@ -69,13 +74,14 @@ class Load:
         self.program = harness.load_program(options.build)
         self.side = side
         self.running = running
+        self.targets = running.targets
         self.figures: Figures = {}
         self.problems: list[str] = []
 
     def argv(self, mode: str, clients: int, seconds: int, *more: str) -> list[str]:
         pids = ",".join(map(str, self.running.pids()))
         return [*self.running.enter, self.program, "--clients", str(clients), "--seconds", str(seconds), "--pids", pids,
-                *self.side.load_options, *more, self.side.load, mode, *self.running.targets]
+                *self.side.load_options, *more, self.side.load, mode, *self.targets]
 
     def run(self, mode: str, clients: int, seconds: int, *more: str) -> dict[str, Any]:
         return harness.run_load(self.argv(mode, clients, seconds, *more), mode, seconds)
@@ -135,65 +141,109 @@ def busy_percent(seconds: float) -> float:
     return 100 * (1 - (idle_then - idle) / max(1, total_then - total))
 
 
-def measure_running(load: Load, seconds: int, on_loopback: bool) -> None:
-    cycles_only = load.side.key in CYCLES_ONLY
-    if on_loopback and not cycles_only:  # The service is still idle, so the CPU utilization is unrelated load.
-        load.figures.update(others_percent=busy_percent(SETTLE_S), memory_mib=memory_mib(load.running.pids()))
-    load.record(lambda: load.run("cycle", CLIENTS, load.side.warmup_s))
-    load.record(lambda: load.run("cycle", CLIENTS, seconds), cycles_64="cycles_per_s", cpu_us="cpu_us_per_cycle")
-    if cycles_only:
-        return
+def warm_up(load: Load) -> None:
+    """Run cycles for a second.  A JVM runs every measured operation until it has compiled them."""
+    def every_operation() -> None:
+        load.run("cycle", CLIENTS, 2)
+        load.run("handoff", WAITING, 1)
+        load.run("read", CLIENTS, 1)
+
+    if load.side.jvm:
+        services.warm_up_jvms(load.running, every_operation)
+    else:
+        load.run("cycle", CLIENTS, 1)
+
+
+def measure_row(load: Load, wanted: set[str], seconds: int) -> Figures:
+    """Measure those of the wanted figures that need a load."""
     short = short_seconds(seconds)
-    load.record(lambda: load.one_client(short), acquire_ms="acquire_ms", cycles_1="cycles_per_s")
-    load.record(lambda: load.run("handoff", WAITING, short), handovers="handovers_per_s")
-    if load.side.key == "etcd":  # This service's queue is slower than polling.
+    load.figures = {}
+    load.record(lambda: load.run("cycle", CLIENTS, seconds), cycles_64="cycles_per_s", cpu_us="cpu_us_per_cycle")
+    if "cycles_1" in wanted:
+        load.record(lambda: load.one_client(short), acquire_ms="acquire_ms", cycles_1="cycles_per_s")
+    if "handovers" in wanted:
+        load.record(lambda: load.run("handoff", WAITING, short), handovers="handovers_per_s")
+    if "handovers_polled" in wanted:
         load.record(lambda: load.run("handoff", WAITING, short, "--poll"), handovers_polled="handovers_per_s")
-    if "reads_64" in expected_figures(load.side.key, on_loopback):
+    if "reads_64" in wanted:
         load.record(lambda: load.run("read", CLIENTS, short), reads_64="reads_per_s")
-    if on_loopback and load.side.key in FAILOVER:
-        load.record(lambda: load.gap(lambda pid: os.kill(pid, signal.SIGKILL)), gap_ms="gap_ms")
+    return load.figures
 
 
 def with_service(side: Side, options: argparse.Namespace, parent: str,
-                 measurements: Callable[[Load], None]) -> tuple[Figures, list[str]]:
-    """Start a service with its data below `parent`, measure it and stop it.  Return the results and any errors."""
+                 measurements: Callable[[Load], None]) -> list[str]:
+    """Start a service with its data below `parent`, measure it and stop it.  Return any errors."""
     endings: services.Endings = []
-    figures: Figures = {}
     problems: list[str] = []
     with harness.workspace(options.build, parent, problems) as t:
         try:
             load = Load(options, side, side.start(t, side.load, endings))
             measurements(load)
-            figures = load.figures
             problems += load.problems
         except harness.FAILURES as e:
             problems.append(str(e))
         finally:
             for end in endings:
                 end()
-    return figures, problems
+    return problems
 
 
-def measure_silent_failure(side: Side, options: argparse.Namespace) -> tuple[Figures, list[str]]:
-    """Measure the failover of a new cluster after its leader's host stops responding."""
+def empty_rows(side: Side, rounds: int) -> Rows:
+    """Return the results of a service that has not started."""
+    return {key: [{} for _ in range(rounds)] for key in (side.key, LEADER_ROWS.get(side.key)) if key}
+
+
+def measure_rates(side: Side, options: argparse.Namespace, parent: str, on_loopback: bool,
+                  rounds: int) -> tuple[Rows, list[str]]:
+    """Measure all figures except the failover times, on one cluster."""
+    rows = empty_rows(side, rounds)
+    wanted = {key: set() if options.cycles_only else expected_figures(key, on_loopback) for key in rows}
+
     def measurements(load: Load) -> None:
-        load.record(lambda: load.run("cycle", GAP_CLIENTS, 1))
-        load.record(lambda: load.gap(silence), silent_gap_ms="gap_ms")
+        spread = load.running.targets
+        if "memory_mib" in wanted[side.key]:  # The service is still idle, so the CPU utilization is unrelated load.
+            rows[side.key][0].update(others_percent=busy_percent(SETTLE_S), memory_mib=memory_mib(load.running.pids()))
+            for figures in rows[side.key][1:]:
+                figures.update(rows[side.key][0])
+        warm_up(load)
+        for i in range(rounds):
+            for key in rows:
+                load.targets = spread if key == side.key else spread[:1] * len(spread)
+                rows[key][i].update(measure_row(load, wanted[key], options.seconds))
 
+    return rows, with_service(side, options, parent, measurements)
+
+
+def measure_failover(side: Side, options: argparse.Namespace) -> tuple[Figures, list[str]]:
+    """Measure the failover of a new cluster after its leader is killed, and of another after its leader falls silent."""
+    figures: Figures = {}
+
+    def measurements(figure: str, fail: Callable[[int], object], warmup_s: int, load: Load) -> None:
+        load.record(lambda: load.run("cycle", GAP_CLIENTS, warmup_s))
+        load.record(lambda: load.gap(fail), **{figure: "gap_ms"})
+        figures.update(load.figures)
+
+    problems = with_service(side, options, options.dir, partial(
+        measurements, "gap_ms", lambda pid: os.kill(pid, signal.SIGKILL), 5 if side.jvm else 1))
     try:
         with silent_failure.private_network() as silence:
-            return with_service(side, options, options.dir, measurements)
+            problems += with_service(side, options, options.dir, partial(measurements, "silent_gap_ms", silence, 1))
     except harness.FAILURES as e:
-        return {}, [f"silent_gap_ms: {e}"]
-
-
-def measure(side: Side, options: argparse.Namespace, on_loopback: bool) -> tuple[Figures, list[str]]:
-    """Measure one row of the table for the caller's network.  Return the results and any errors."""
-    parent = options.dir if on_loopback and not side.in_memory else slow_network.MEMORY
-    figures, problems = with_service(side, options, parent,
-                                     lambda load: measure_running(load, options.seconds, on_loopback))
-    if on_loopback and side.key in FAILOVER:
-        silent_figures, silent_problems = measure_silent_failure(side, options)
-        figures.update(silent_figures)
-        problems += silent_problems
+        problems.append(f"silent_gap_ms: {e}")
     return figures, problems
+
+
+def measure(side: Side, options: argparse.Namespace, on_loopback: bool, rounds: int) -> tuple[Rows, list[str]]:
+    """Measure a service's rows of the table for the caller's network.  Return the results and any errors."""
+    parent = options.dir if on_loopback and not side.in_memory else slow_network.MEMORY
+    if side.protect:
+        # An interrupted call is killed, and cannot remove its own files.
+        with tempfile.TemporaryDirectory(prefix="holdfast-bench-", dir=parent) as directory:
+            return pid_namespace.call(measure_rates, side, options, directory, on_loopback, rounds)
+    rows, problems = measure_rates(side, options, parent, on_loopback, rounds)
+    if on_loopback and side.key in FAILOVER and not options.cycles_only:
+        for figures in rows[side.key]:
+            times, errors = measure_failover(side, options)
+            figures.update(times)
+            problems += errors
+    return rows, problems

@@ -2,10 +2,10 @@
 from typing import NamedTuple, Optional
 from xml.sax.saxutils import escape
 
-from peers_bench.table import FAILOVER, Results, median, number
+from peers_bench.table import FAILOVER, LEADER_ROWS, MANY_CLIENTS_ONLY, Results, median, number
 
 WIDTH, MARGIN = 420, 14
-NAME_WIDTH, VALUE_WIDTH = 122, 74
+NAME_WIDTH, VALUE_WIDTH = 128, 74
 BAR_HEIGHT, BAR_STEP = 13, 19
 TITLE_HEIGHT, PANEL_GAP, LEGEND_HEIGHT = 26, 14, 30
 
@@ -27,18 +27,21 @@ class Panel(NamedTuple):
 
 BARS = [
     Bar("holdfast-wait", "Holdfast, .wait", "ours"),
+    Bar("holdfast-protect", ".wait with protect", "ours"),
     Bar("holdfast-reopen", "Holdfast, flock", "ours"),  # Opens and closes the file, as flock(1) does.
     Bar("holdfast-excl", "Holdfast, O_EXCL", "ours"),
     Bar("holdfast-native", "Holdfast, native", "ours"),
     Bar("etcd", "etcd", "theirs"),
+    Bar("etcd-shared", "etcd, 3 connections", "theirs"),
     Bar("zookeeper", "ZooKeeper", "theirs"),
     Bar("redlock", "Redlock", "weaker"),
     Bar("glusterfs", "GlusterFS", "weaker"),
 ]
+ONE_CLIENT_BARS = [b for b in BARS if b.side not in MANY_CLIENTS_ONLY]
 FAILOVER_BARS = [b for b in BARS if b.side in FAILOVER]
 PANELS = [
     Panel("Cycles/s, 64 clients, 1 ms network", "higher", "cycles_64", "", BARS, slow=True),
-    Panel("Acquire latency, 1 ms network", "lower", "acquire_ms", "ms", BARS, slow=True),
+    Panel("Acquire latency, 1 ms network", "lower", "acquire_ms", "ms", ONE_CLIENT_BARS, slow=True),
     Panel("Cycles/s, 64 clients, loopback", "higher", "cycles_64", "", BARS),
     Panel("Failover after kill -9 of the leader", "lower", "gap_ms", "ms", FAILOVER_BARS),
     Panel("Failover after a silent host failure", "lower", "silent_gap_ms", "ms", FAILOVER_BARS),
@@ -87,8 +90,15 @@ def bar(y: float, b: Bar, panel: Panel, value: Optional[float], largest: float) 
 
 
 def values(r: Results, panel: Panel) -> list[Optional[float]]:
+    """Return the value of each bar.  A service with a second row at the leader gets the better of the two."""
     rows = r["slow_rows"] if panel.slow else r["rows"]
-    return [median(rows.get(b.side, []), panel.figure) for b in panel.bars]
+    better = max if panel.better == "higher" else min
+
+    def best(side: str) -> Optional[float]:
+        medians = [median(rows.get(key, []), panel.figure) for key in (side, LEADER_ROWS.get(side, side))]
+        return better((value for value in medians if value is not None), default=None)
+
+    return [best(b.side) for b in panel.bars]
 
 
 def sentence(r: Results, panel: Panel) -> str:

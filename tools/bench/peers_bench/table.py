@@ -34,6 +34,7 @@ class Label(NamedTuple):
 
 LABELS = {
     "holdfast-wait": Label("Holdfast, mount, wait directory", False),
+    "holdfast-protect": Label("Holdfast, wait directory with `protect`", False),
     "holdfast-reopen": Label("Holdfast, mount, open, `flock`, close", False),
     "holdfast-excl": Label("Holdfast, mount, `O_EXCL` in one directory", True),
     "holdfast-excl-hosts": Label("Holdfast, `O_EXCL`, one client per host", True),
@@ -42,13 +43,18 @@ LABELS = {
     "holdfast-http": Label("Holdfast, HTTP", False),
     "holdfast-native": Label("Holdfast, native protocol", False),
     "etcd": Label("etcd {}", False),
+    "etcd-leader": Label("etcd, all at the leader", False),
+    "etcd-shared": Label("etcd, 3 shared connections", False),
+    "etcd-shared-leader": Label("etcd, 3 shared, to the leader", False),
     "zookeeper": Label("ZooKeeper {}", False),
+    "zookeeper-leader": Label("ZooKeeper, all at the leader", False),
     "redlock": Label("Redlock, Redis {} (not replicated)", True),
     "holdfast-memory": Label("Holdfast, open, `flock`, close, data on tmpfs", False),
     "glusterfs": Label("GlusterFS {}, open, `flock`, close (in memory)", False),
 }
 SLOW_LABELS = {
     "holdfast-wait": "Holdfast, wait directory",
+    "holdfast-protect": "Holdfast, wait directory with `protect`",
     "holdfast-reopen": "Holdfast, open, `flock`, close",
     "holdfast-excl": "Holdfast, `O_EXCL` in one directory",
     "holdfast-excl-hosts": "Holdfast, `O_EXCL`, one client per host",
@@ -59,7 +65,11 @@ SLOW_LABELS = {
     "holdfast-http": "Holdfast, HTTP",
     "holdfast-native": "Holdfast, native",
     "etcd": "etcd",
+    "etcd-leader": "etcd, all at the leader",
+    "etcd-shared": "etcd, 3 shared connections",
+    "etcd-shared-leader": "etcd, 3 shared, to the leader",
     "zookeeper": "ZooKeeper",
+    "zookeeper-leader": "ZooKeeper, all at the leader",
     "redlock": "Redlock",
     "glusterfs": "GlusterFS",
 }
@@ -77,7 +87,12 @@ CLIENT_LABELS = {
 
 CYCLES_ONLY = {"holdfast-excl-hosts", "holdfast-excl-dirs", "holdfast-fleet-reopen", "holdfast-fleet-excl",
                "holdfast-fleet-excl-dirs"}
-WITHOUT_READS = {"holdfast-wait"}  # A wait directory has no report.
+# Holdfast's clients find the leader, so these services get a second row in which all clients connect to the leader.
+LEADER_ROWS = {"etcd": "etcd-leader", "etcd-shared": "etcd-shared-leader", "zookeeper": "zookeeper-leader"}
+# A single client has its own connection to the leader in each of these rows, so the service's first row is enough.
+MANY_CLIENTS_ONLY = {"etcd-shared", *LEADER_ROWS.values()}
+WITHOUT_READS = {"holdfast-wait", "holdfast-protect"}  # A wait directory has no report.
+ALSO_POLLED = {"etcd", "etcd-leader"}  # Polling can be faster than etcd's lock service.
 # A mount fails over in the same way for every kind of lock, so one of its rows is enough.
 FAILOVER = {"holdfast-reopen", "holdfast-http", "holdfast-native", "etcd", "zookeeper"}
 FAILOVER_FIGURES = ("gap_ms", "silent_gap_ms")
@@ -109,9 +124,13 @@ def short_seconds(seconds: int) -> int:
 def expected_figures(side: str, on_loopback: bool) -> set[str]:
     figures = {"cycles_64", "cpu_us"}
     if side not in CYCLES_ONLY:
-        figures |= {"acquire_ms", "cycles_1", "handovers"}
+        figures.add("handovers")
+        if side in ALSO_POLLED:
+            figures.add("handovers_polled")
         if side not in WITHOUT_READS:
             figures.add("reads_64")
+    if side not in CYCLES_ONLY | MANY_CLIENTS_ONLY:
+        figures |= {"acquire_ms", "cycles_1"}
         if on_loopback:
             figures |= {"memory_mib", *(FAILOVER_FIGURES if side in FAILOVER else ())}
     return figures
@@ -149,13 +168,10 @@ def cell(rounds: list[Figures], figure: str, unit: str = "") -> str:
 
 
 def handed_on(rounds: list[Figures], side: str) -> str:
-    """Format the handover rate, using the faster of queueing and polling."""
-    waiting, polled = median(rounds, "handovers"), median(rounds, "handovers_polled")
-    if waiting is not None and (polled or 0) > waiting:
-        return cell(rounds, "handovers_polled", "polling")
+    """Format the handoff rate of the service's queue, followed by that of polling if both were measured."""
     text = cell(rounds, "handovers", "polling" if side in LABELS and LABELS[side].polls else "")
-    if waiting is not None and cell(rounds, "handovers_polled") == "failed":
-        return f"{text} (polling failed)"
+    if any("handovers_polled" in figures for figures in rounds):
+        return f"{text}; {cell(rounds, 'handovers_polled')} polling"
     return text
 
 
@@ -185,7 +201,7 @@ def loopback_table(r: Results) -> str:
     text = HEAD
     for side, label in LABELS.items():
         if rounds := r["rows"].get(side):
-            text += line(label.table.format(r["versions"][side]), *common_cells(rounds, side, {}),
+            text += line(label.table.format(r["versions"].get(side)), *common_cells(rounds, side, {}),
                          cell(rounds, "memory_mib", "MiB"), failover_cell(rounds, side))
     entry_ms = statistics.median(r["entry_ms"])
     return text + line("disk baseline", number(entry_ms, "ms"), f"{number(500 / entry_ms)} / –", *["–"] * 5)

@@ -1,0 +1,35 @@
+"""The README's table: each kind of Holdfast client, divided by etcd's best setup for the same kind of client."""
+from peers_bench.table import PARTIAL, Results, Rows, line, median, number
+
+THREADS = ("etcd-shared", "etcd-shared-leader")  # Threads of a process can share connections.
+PROCESSES = ("etcd", "etcd-leader")
+
+# The label and the comparable rows of etcd, by row of Holdfast.
+RATIOS = {
+    "holdfast-wait": ("wait directory, threads of a user", THREADS + PROCESSES),
+    "holdfast-protect": ("the same with `protect`", THREADS + PROCESSES),
+    "holdfast-http": ("HTTP API, called from C", PROCESSES),
+    "holdfast-reopen": ("open, `flock`, close", PROCESSES),
+    "holdfast-excl-hosts": ("`O_EXCL`, one client per host", PROCESSES),
+    "holdfast-excl": ("`O_EXCL`, 21 per host in one directory", PROCESSES),
+}
+HEAD = "| How the lock is taken | Loopback | 1 ms for each round trip and sync |\n|---|--:|--:|\n"
+
+
+def cell(rows: Rows, side: str, peers: tuple[str, ...]) -> str:
+    """Format the ratio of the medians.  It needs every row of the peer, because a missing one may be the best."""
+    own, *others = (median(rows.get(key, []), "cycles_64") or 0 for key in (side, *peers))
+    if not own or not all(others):
+        return number(None)
+    failed = any(figures.get("cycles_64") is None for key in (side, *peers) for figures in rows[key])
+    return f"{own / max(others):.2f}{PARTIAL if failed else ''}"
+
+
+def table(r: Results) -> str:
+    """Return the table, or "" if the results contain no ratio."""
+    cells = {label: [cell(rows, side, peers) for rows in (r["rows"], r["slow_rows"])]
+             for side, (label, peers) in RATIOS.items()}
+    lines = [line(label, *ratios) for label, ratios in cells.items() if set(ratios) != {number(None)}]
+    if not lines:
+        return ""
+    return f"Cycles/s of 64 clients, divided by etcd's best for the same kind of client:\n\n{HEAD}{''.join(lines)}"
