@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """peers-load, the load generator of tools/bench/peers, works with every Holdfast interface and with a plain disk."""
-# seconds: 95
+# seconds: 115
 # sanitized: no
+import argparse
 import fcntl
 import json
 import os
@@ -11,10 +12,11 @@ import subprocess
 import sys
 import termios
 
+import peers_services
 import silent_failure
 from cluster import check, equal, run_case, wait_for
 from gateway import Gateway
-from peers_bench import client_failure
+from peers_bench import client_failure, measure, pid_namespace
 
 SECONDS = 3  # Per measurement.  The test needs one completed operation in that time.
 
@@ -117,12 +119,45 @@ def client_failure_is_measured(t):
         check(figures["recovery_s"] > 1, f"{row}: the lock passed on before its TTL, so the failure was not silent")
 
 
+def cycles_are_measured(t, key, rows):
+    side = next(side for side in measure.SIDES if side.key == key)
+    options = argparse.Namespace(build=t.build, dir=t.directory, seconds=SECONDS, cycles_only=True)
+    found, problems = measure.measure(side, options, on_loopback=True, rounds=1)
+    equal((list(found), problems), (rows, []), f"rows and errors of {key}")
+    check(all(figures["cycles_64"] > 0 for [figures] in found.values()), found)
+
+
+def protect_runs_in_a_pid_namespace(t):
+    check(pid_namespace.call(os.readlink, "/proc/self/ns/pid") != os.readlink("/proc/self/ns/pid"),
+          "the function ran in the caller's PID namespace")
+    cycles_are_measured(t, "holdfast-protect", ["holdfast-protect"])
+
+
+def etcd_clients_share_connections(t):
+    with socket.create_server(("127.0.0.1", 0)) as listener:  # A server that never responds.
+        address = f"127.0.0.1:{listener.getsockname()[1]}"
+        done = run(t, "--clients", "64", "--timeout", "200", "etcd-shared", "cycle", address, address, address)
+        check(done.returncode == 1 and "timed out" in done.stderr, done)
+        n_connections = 0
+        while select.select([listener], [], [], 0)[0]:
+            listener.accept()[0].close()
+            n_connections += 1
+    equal(n_connections, 3, "connections of 64 clients with three targets")
+    equal(run(t, "--poll", "etcd-shared", "handoff", address).returncode, 2, "exit status of --poll")
+    if peers_services.etcd_program():
+        cycles_are_measured(t, "etcd-shared", ["etcd-shared", "etcd-shared-leader"])
+
+
 def main(t):
     t.need_root()
     with silent_failure.private_network() as silence:
         every_interface_is_measured(t, silence)
     grant_in_flight_does_not_end_the_gap(t)
     client_failure_is_measured(t)
+    if os.path.exists("/dev/fuse"):
+        protect_runs_in_a_pid_namespace(t)
+    if "etcd-shared" in run(t, "--services").stdout.split():
+        etcd_clients_share_connections(t)
     for wrong in ([], ["native", "cycle"], ["nonsense", "cycle", "x"], ["native", "nonsense", "x"],
                   ["--clients", "0", "native", "cycle", "x"], ["--seconds", "61", "native", "cycle", "x"]):
         equal(run(t, *wrong).returncode, 2, f"exit status of {wrong}")

@@ -215,7 +215,7 @@ def measure_rates(side: Side, options: argparse.Namespace, parent: str, on_loopb
 
 
 def measure_failover(side: Side, options: argparse.Namespace) -> tuple[Figures, list[str]]:
-    """Measure the failover of a new cluster after its leader is killed, and of another after its leader falls silent."""
+    """Measure the failover of a new cluster after `kill -9` of its leader, and of another after a silent failure."""
     figures: Figures = {}
 
     def measurements(figure: str, fail: Callable[[int], object], warmup_s: int, load: Load) -> None:

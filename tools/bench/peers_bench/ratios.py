@@ -1,28 +1,30 @@
 """The README's table: each kind of Holdfast client, divided by etcd's best setup for the same kind of client."""
-from peers_bench.table import PARTIAL, Results, Rows, line, median, number
+from peers_bench.table import LEADER_ROWS, PARTIAL, Results, Rows, line, median, number
 
 THREADS = ("etcd-shared", "etcd-shared-leader")  # Threads of a process can share connections.
 PROCESSES = ("etcd", "etcd-leader")
 
-# The label and the comparable rows of etcd, by row of Holdfast.
+# The label and the comparable rows of etcd, by row.
 RATIOS = {
-    "holdfast-wait": ("wait directory, threads of a user", THREADS + PROCESSES),
+    "holdfast-wait": ("wait directory, threads", THREADS + PROCESSES),
     "holdfast-protect": ("the same with `protect`", THREADS + PROCESSES),
     "holdfast-http": ("HTTP API, called from C", PROCESSES),
     "holdfast-reopen": ("open, `flock`, close", PROCESSES),
     "holdfast-excl-hosts": ("`O_EXCL`, one client per host", PROCESSES),
     "holdfast-excl": ("`O_EXCL`, 21 per host in one directory", PROCESSES),
+    "zookeeper": ("ZooKeeper, for comparison", PROCESSES),
 }
-HEAD = "| How the lock is taken | Loopback | 1 ms for each round trip and sync |\n|---|--:|--:|\n"
+HEAD = "| How the lock is taken | Loopback | 1 ms per round trip and sync |\n|---|--:|--:|\n"
 
 
 def cell(rows: Rows, side: str, peers: tuple[str, ...]) -> str:
-    """Format the ratio of the medians.  It needs every row of the peer, because a missing one may be the best."""
-    own, *others = (median(rows.get(key, []), "cycles_64") or 0 for key in (side, *peers))
-    if not own or not all(others):
+    """Format the ratio of the best medians.  It needs all of the rows, because a missing one may be the best."""
+    own = (side, LEADER_ROWS.get(side, side))
+    rates = {key: median(rows.get(key, []), "cycles_64") or 0 for key in own + peers}
+    if not all(rates.values()):
         return number(None)
-    failed = any(figures.get("cycles_64") is None for key in (side, *peers) for figures in rows[key])
-    return f"{own / max(others):.2f}{PARTIAL if failed else ''}"
+    failed = any(figures.get("cycles_64") is None for key in rates for figures in rows[key])
+    return f"{max(rates[key] for key in own) / max(rates[key] for key in peers):.2f}{PARTIAL if failed else ''}"
 
 
 def table(r: Results) -> str:

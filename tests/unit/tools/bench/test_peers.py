@@ -7,7 +7,7 @@ import subprocess
 import unittest
 import xml.etree.ElementTree as ElementTree
 
-from peers_bench import picture, table as peers_table
+from peers_bench import picture, ratios, table as peers_table
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "..")
 FIGURES = {"memory_mib": 46.4, "acquire_ms": 0.456, "cycles_1": 951.0, "cycles_64": 11945.0, "cpu_us": 63.2,
@@ -61,12 +61,10 @@ class Table(unittest.TestCase):
         r["rows"]["etcd"] += [{**FIGURES, "gap_ms": 900.0}, {**FIGURES, "gap_ms": 200.0}]
         self.assertEqual(cells(peers_table.table(r), "etcd")[-1], "200 ms / 620 ms")
 
-    def test_polling_is_marked_and_the_faster_method_counts(self):
+    def test_polling_is_marked_and_follows_the_rate_of_the_queue(self):
         table = peers_table.table(results(etcd={"handovers": 160.0, "handovers_polled": 223.0}, holdfast_excl={}))
-        self.assertEqual(cells(table, "etcd")[3], "223 polling")
+        self.assertEqual(cells(table, "etcd")[3], "160; 223 polling")
         self.assertEqual(cells(table, "Holdfast, mount, `O_EXCL`")[3], "1 500 polling")
-        table = peers_table.table(results(etcd={"handovers": 160.0, "handovers_polled": 23.0}))
-        self.assertEqual(cells(table, "etcd")[3], "160")
 
     def test_the_disk_baseline_counts_two_log_entries_per_cycle(self):
         self.assertEqual(cells(peers_table.table(results(etcd={})), "disk baseline")[1:3], ["0.20 ms", "2 500 / –"])
@@ -77,7 +75,8 @@ class Table(unittest.TestCase):
         self.assertIn("Background load used 50 %", table)
 
     def test_services_with_missing_measurements_are_listed(self):
-        r = on_both_networks(results(**{side: {} for side in [*peers_table.LABELS, *peers_table.SLOW_LABELS]}))
+        sides = [*peers_table.LABELS, *peers_table.SLOW_LABELS]
+        r = on_both_networks(results(**{side: {"handovers_polled": 1.0} for side in sides}))
         r["slow_rows"]["holdfast-fleet-excl"] = [{"cycles_64": 800.0, "cpu_us": 500.0}]
         del r["rows"]["holdfast-fleet-excl"]  # It runs only on the 1 ms network.
         r["rows"]["zookeeper"][0]["cycles_1"] = None  # A failed measurement does not prevent writing.
@@ -90,9 +89,10 @@ class Table(unittest.TestCase):
         r["rows"]["glusterfs"] = [{}, {}]
         r["rows"]["zookeeper"] = [{}, FIGURES]
         del r["rows"]["holdfast-http"]
+        del r["slow_rows"]["etcd-shared-leader"]
         del r["slow_rows"]["redlock"]
         self.assertEqual(peers_table.missing(r),
-                         ["holdfast-http", "etcd", "redlock", "glusterfs", "holdfast-fleet-excl"])
+                         ["holdfast-http", "etcd", "etcd-shared-leader", "redlock", "glusterfs", "holdfast-fleet-excl"])
 
     def test_a_failed_measurement_affects_only_its_own_cell(self):
         r = results(zookeeper={})
@@ -151,6 +151,40 @@ class Table(unittest.TestCase):
         self.assertIn("new table", peers_table.replace(page, "new table"))
 
 
+class Ratios(unittest.TestCase):
+    def setUp(self):
+        rates = {"holdfast_wait": 9000, "holdfast_protect": 7500, "holdfast_http": 6000, "etcd": 2000,
+                 "etcd_leader": 3000, "etcd_shared": 5000, "etcd_shared_leader": 4000, "zookeeper": 1500,
+                 "zookeeper_leader": 3300}
+        self.results = on_both_networks(results(**{side: {"cycles_64": rate} for side, rate in rates.items()}))
+
+    def row(self, label):
+        return cells(ratios.table(self.results), label)[1:]
+
+    def test_threads_are_compared_with_the_best_row_of_etcd_on_each_network(self):
+        self.results["slow_rows"]["etcd-shared-leader"][0]["cycles_64"] = 6000
+        self.assertEqual(self.row("wait directory"), ["1.80", "1.50"])
+        self.assertEqual(self.row("the same with `protect`"), ["1.50", "1.25"])
+
+    def test_processes_are_compared_with_the_best_row_on_separate_connections(self):
+        self.assertEqual(self.row("HTTP"), ["2.00", "2.00"])
+        self.assertEqual(self.row("ZooKeeper"), ["1.10", "1.10"])
+
+    def test_a_ratio_is_omitted_if_a_row_of_etcd_is_missing(self):
+        self.results["rows"]["etcd-shared"] = [{"cycles_64": None}]
+        self.assertEqual(self.row("wait directory"), ["–", "1.80"])
+        self.assertEqual(ratios.table(results(holdfast_wait={}, etcd={})), "")
+
+    def test_a_ratio_is_marked_if_a_round_failed(self):
+        self.results["rows"]["etcd-shared"].append({})
+        self.assertEqual(self.row("wait directory"), ["1.80†", "1.80"])
+
+    def test_the_readme_has_the_header_and_the_rows_that_the_tool_prints(self):
+        with open(os.path.join(ROOT, "README.md"), encoding="utf-8") as f:
+            rows = f.read().partition(ratios.HEAD)[2].partition("\n\n")[0].splitlines()
+        self.assertEqual([row.split("|")[1].strip() for row in rows], [label for label, _ in ratios.RATIOS.values()])
+
+
 class ClientFailure(unittest.TestCase):
     def table(self, *times):
         rounds = [{"recovery_s": value} for value in times]
@@ -180,6 +214,7 @@ class Picture(unittest.TestCase):
     def setUp(self):
         self.results = on_both_networks(results(
             holdfast_wait={"gap_ms": None}, holdfast_reopen={}, holdfast_excl={}, holdfast_native={},
+            holdfast_protect={}, etcd_shared={},
             etcd={"gap_ms": 1281.0}, zookeeper={}, redlock={"gap_ms": None}, glusterfs={"gap_ms": None}))
         self.svg = ElementTree.fromstring(picture.picture(self.results))
 
@@ -198,12 +233,18 @@ class Picture(unittest.TestCase):
         others = copy.deepcopy(self.results)
         others["slow_rows"]["etcd"][0]["cycles_64"] /= 2
         bars = self.bars(ElementTree.fromstring(picture.picture(others)))
-        self.assertEqual(len(bars), 8 + 8 + 8 + 4 + 4)
+        self.assertEqual(len(bars), 10 + 9 + 10 + 4 + 4)
         widths = [float(b.get("width")) for b in bars]
-        self.assertAlmostEqual(widths[4], widths[0] / 2, delta=0.1)
+        self.assertAlmostEqual(widths[5], widths[0] / 2, delta=0.1)
         for b in bars:
             self.assertLess(float(b.get("x")) + float(b.get("width")), float(self.svg.get("width")))
             self.assertLess(float(b.get("y")), float(self.svg.get("height")))
+
+    def test_a_bar_shows_the_better_of_spread_clients_and_clients_at_the_leader(self):
+        self.results["slow_rows"].update({"etcd-leader": [{"cycles_64": 20000.0}],
+                                          "etcd-shared-leader": [{"cycles_64": 5.0}]})
+        sentence = picture.sentence(self.results, picture.PANELS[0])
+        self.assertIn("etcd 20 000; etcd, 3 connections 11 900;", sentence)
 
     def test_an_omitted_service_is_labelled(self):
         del self.results["rows"]["zookeeper"]
