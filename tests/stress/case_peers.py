@@ -159,7 +159,8 @@ def main(t):
     if "etcd-shared" in run(t, "--services").stdout.split():
         etcd_clients_share_connections(t)
     for wrong in ([], ["native", "cycle"], ["nonsense", "cycle", "x"], ["native", "nonsense", "x"],
-                  ["--clients", "0", "native", "cycle", "x"], ["--seconds", "61", "native", "cycle", "x"]):
+                  ["--clients", "0", "native", "cycle", "x"], ["--seconds", "61", "native", "cycle", "x"],
+                  ["--seconds", "0.05", "native", "cycle", "x"], ["--seconds", "nan", "native", "cycle", "x"]):
         equal(run(t, *wrong).returncode, 2, f"exit status of {wrong}")
     done = run(t, "excl", "cycle", os.path.join(t.directory, "missing"))
     check(done.returncode == 0 and json.loads(done.stdout)["errors"] > 0, f"errors are not counted: {done}")

@@ -1,6 +1,7 @@
 """Start, measure and stop one lock service, for tools/bench/peers."""
 import argparse
 import json
+import math
 import os
 import signal
 import subprocess
@@ -21,7 +22,7 @@ from peers_bench.table import FAILOVER, LEADER_ROWS, Figures, Rows, expected_fig
 import cluster as lib  # type: ignore[import]  # harness sets the import path.
 
 WAITING, GAP_CLIENTS = 16, 9
-THREADS = ("--threads-of", "65534")  # Threads of the user nobody.
+THREADS = ("--threads-of", "65534")  # Threads of an unprivileged user.
 SETTLE_S = 0.5  # Delay before measuring an idle service.
 GAP_TIMEOUT_MS = 300  # After this timeout a client tries the next server.
 GAP_LIMIT_S = 40  # The failover measurement fails if grants do not resume in this time.
@@ -78,13 +79,13 @@ class Load:
         self.figures: Figures = {}
         self.problems: list[str] = []
 
-    def argv(self, mode: str, clients: int, seconds: int, *more: str) -> list[str]:
+    def argv(self, mode: str, clients: int, seconds: float, *more: str) -> list[str]:
         pids = ",".join(map(str, self.running.pids()))
         return [*self.running.enter, self.program, "--clients", str(clients), "--seconds", str(seconds), "--pids", pids,
                 *self.side.load_options, *more, self.side.load, mode, *self.targets]
 
-    def run(self, mode: str, clients: int, seconds: int, *more: str) -> dict[str, Any]:
-        return harness.run_load(self.argv(mode, clients, seconds, *more), mode, seconds)
+    def run(self, mode: str, clients: int, seconds: float, *more: str) -> dict[str, Any]:
+        return harness.run_load(self.argv(mode, clients, seconds, *more), mode, math.ceil(seconds))
 
     def record(self, measurement: Callable[[], dict[str, Any]], **fields: str) -> None:
         """Store fields of the measurement's result as figures.  If it fails, only these figures become None."""
@@ -95,7 +96,7 @@ class Load:
             self.figures.update(dict.fromkeys(fields))
             self.problems.append(f"{', '.join(fields) or 'warm-up'}: {e}")
 
-    def one_client(self, seconds: int) -> dict[str, Any]:
+    def one_client(self, seconds: float) -> dict[str, Any]:
         result = self.run("cycle", 1, seconds)
         return {**result, "acquire_ms": result["acquire_p50_us"] / 1000}
 
@@ -115,6 +116,10 @@ class Load:
         figures: dict[str, Any] = json.loads(text)
         lib.check(figures["gap_over"], f"gap: grants did not resume within {figures['gap_ms']:.0f} ms")
         return figures
+
+
+def kill(pid: int) -> None:
+    os.kill(pid, signal.SIGKILL)
 
 
 def memory_mib(pids: list[int]) -> float:
@@ -151,7 +156,7 @@ def warm_up(load: Load) -> None:
     if load.side.jvm:
         services.warm_up_jvms(load.running, every_operation)
     else:
-        load.run("cycle", CLIENTS, 1)
+        load.run("cycle", CLIENTS, 0.5)  # peers-load adds 0.25 s to this run and to the next.
 
 
 def measure_row(load: Load, wanted: set[str], seconds: int) -> Figures:
@@ -195,7 +200,7 @@ def empty_rows(side: Side, rounds: int) -> Rows:
 
 def measure_rates(side: Side, options: argparse.Namespace, parent: str, on_loopback: bool,
                   rounds: int) -> tuple[Rows, list[str]]:
-    """Measure all figures except the failover times, on one cluster."""
+    """Measure all figures that need only one cluster."""
     rows = empty_rows(side, rounds)
     wanted = {key: set() if options.cycles_only else expected_figures(key, on_loopback) for key in rows}
 
@@ -210,27 +215,30 @@ def measure_rates(side: Side, options: argparse.Namespace, parent: str, on_loopb
             for key in rows:
                 load.targets = spread if key == side.key else spread[:1] * len(spread)
                 rows[key][i].update(measure_row(load, wanted[key], options.seconds))
+        if "gap_ms" in wanted[side.key] and rounds == 1:  # A cluster can lose its leader only once.
+            load.targets, load.figures = spread, rows[side.key][0]
+            load.record(lambda: load.gap(kill), gap_ms="gap_ms")
 
     return rows, with_service(side, options, parent, measurements)
 
 
-def measure_failover(side: Side, options: argparse.Namespace) -> tuple[Figures, list[str]]:
-    """Measure the failover of a new cluster after `kill -9` of its leader, and of another after a silent failure."""
-    figures: Figures = {}
+def measure_failover(side: Side, options: argparse.Namespace, figures: Figures) -> list[str]:
+    """Add the failover times that a round's figures lack, each from a new cluster.  Return any errors."""
+    def on_new_cluster(figure: str, fail: Callable[[int], object], warmup_s: float) -> list[str]:
+        def measurements(load: Load) -> None:
+            load.figures = figures
+            load.record(lambda: load.run("cycle", GAP_CLIENTS, warmup_s))
+            load.record(lambda: load.gap(fail), **{figure: "gap_ms"})
 
-    def measurements(figure: str, fail: Callable[[int], object], warmup_s: int, load: Load) -> None:
-        load.record(lambda: load.run("cycle", GAP_CLIENTS, warmup_s))
-        load.record(lambda: load.gap(fail), **{figure: "gap_ms"})
-        figures.update(load.figures)
+        return with_service(side, options, options.dir, measurements)
 
-    problems = with_service(side, options, options.dir, partial(
-        measurements, "gap_ms", lambda pid: os.kill(pid, signal.SIGKILL), 5 if side.jvm else 1))
+    problems = [] if "gap_ms" in figures else on_new_cluster("gap_ms", kill, 5)
     try:
         with silent_failure.private_network() as silence:
-            problems += with_service(side, options, options.dir, partial(measurements, "silent_gap_ms", silence, 1))
+            problems += on_new_cluster("silent_gap_ms", silence, 0.5)
     except harness.FAILURES as e:
         problems.append(f"silent_gap_ms: {e}")
-    return figures, problems
+    return problems
 
 
 def measure(side: Side, options: argparse.Namespace, on_loopback: bool, rounds: int) -> tuple[Rows, list[str]]:
@@ -243,7 +251,5 @@ def measure(side: Side, options: argparse.Namespace, on_loopback: bool, rounds: 
     rows, problems = measure_rates(side, options, parent, on_loopback, rounds)
     if on_loopback and side.key in FAILOVER and not options.cycles_only:
         for figures in rows[side.key]:
-            times, errors = measure_failover(side, options)
-            figures.update(times)
-            problems += errors
+            problems += measure_failover(side, options, figures)
     return rows, problems

@@ -116,9 +116,9 @@ def median(rounds: list[Figures], figure: str) -> Optional[float]:
     return statistics.median(values) if values else None
 
 
-def short_seconds(seconds: int) -> int:
+def short_seconds(seconds: int) -> float:
     """Return the duration of all rate measurements other than cycles with 64 clients."""
-    return max(1, seconds // 2)
+    return seconds / 2
 
 
 def expected_figures(side: str, on_loopback: bool) -> set[str]:
@@ -233,7 +233,7 @@ def with_footnote(text: str) -> str:
 def table(r: Results) -> str:
     """Return the table of each network that was measured."""
     parts = [f"{conditions(r)}, {r['seconds']} s for cycles with 64 clients, "
-             f"{short_seconds(r['seconds'])} s for other rates.{other_work(r)}\n"]
+             f"{short_seconds(r['seconds']):g} s for other rates.{other_work(r)}\n"]
     if r["rows"]:
         parts.append(loopback_table(r))
     if r["slow_rows"]:

@@ -74,9 +74,9 @@ static void wait_for(sem_t *done, unsigned n)
         n -= sem_wait(done) == 0;
 }
 
-static void measure(struct disk_log *logs, sem_t *done, uint64_t seconds, struct histogram *times)
+static void measure(struct disk_log *logs, sem_t *done, uint64_t window_ms, struct histogram *times)
 {
-    uint64_t end_ns = clock_mono_ns(clock_system()) + seconds * NS_PER_S;
+    uint64_t end_ns = clock_mono_ns(clock_system()) + window_ms * NS_PER_MS;
     uint64_t now;
 
     do {
@@ -112,7 +112,7 @@ int load_disk_run(const struct load_options *o)
             break;
     }
     if (r == 0)
-        measure(logs, &done, o->seconds, times);
+        measure(logs, &done, o->window_ms, times);
     for (unsigned i = 0; i < n_started; i++) {
         logs[i].end = true;
         (void)sem_post(&logs[i].begin);

@@ -345,7 +345,7 @@ static void wait_for_failover(const struct load_options *o, struct load_shared *
         ;
     uint64_t failure_ns = now_ns();
     atomic_store(&sh->failure_ns, failure_ns);
-    while (!atomic_load(&sh->resumed) && now_ns() < failure_ns + o->seconds * NS_PER_S)
+    while (!atomic_load(&sh->resumed) && now_ns() < failure_ns + o->window_ms * NS_PER_MS)
         (void)usleep(10 * POLL_US);
     atomic_store(&sh->end_ns, now_ns());
 }
@@ -371,8 +371,8 @@ static uint64_t run_window(const struct load_options *o, struct load_shared *sh)
     if (o->mode == LOAD_GAP) {
         wait_for_failover(o, sh);
     } else {
-        atomic_store(&sh->end_ns, begin_ns + o->seconds * NS_PER_S);
-        (void)sleep(o->seconds);
+        atomic_store(&sh->end_ns, begin_ns + o->window_ms * NS_PER_MS);
+        (void)usleep(o->window_ms * 1000);
     }
     return bench_cpu_ns(o->pids, o->n_pids) - cpu_ns;
 }
