@@ -146,8 +146,8 @@ def busy_percent(seconds: float) -> float:
     return 100 * (1 - (idle_then - idle) / max(1, total_then - total))
 
 
-def warm_up(load: Load) -> None:
-    """Run cycles for a second.  A JVM runs every measured operation until it has compiled them."""
+def warm_up(load: Load) -> dict[str, Any]:
+    """Run cycles for a second.  A JVM first runs every measured operation until it has compiled them."""
     def every_operation() -> None:
         load.run("cycle", CLIENTS, 2)
         load.run("handoff", WAITING, 1)
@@ -155,8 +155,7 @@ def warm_up(load: Load) -> None:
 
     if load.side.jvm:
         services.warm_up_jvms(load.running, every_operation)
-    else:
-        load.run("cycle", CLIENTS, 0.5)  # peers-load adds 0.25 s to this run and to the next.
+    return load.run("cycle", CLIENTS, 0.5)  # peers-load adds 0.25 s to this run and to the next.
 
 
 def measure_row(load: Load, wanted: set[str], seconds: int) -> Figures:
@@ -210,7 +209,7 @@ def measure_rates(side: Side, options: argparse.Namespace, parent: str, on_loopb
             rows[side.key][0].update(others_percent=busy_percent(SETTLE_S), memory_mib=memory_mib(load.running.pids()))
             for figures in rows[side.key][1:]:
                 figures.update(rows[side.key][0])
-        warm_up(load)
+        load.record(lambda: warm_up(load))
         for i in range(rounds):
             for key in rows:
                 load.targets = spread if key == side.key else spread[:1] * len(spread)
