@@ -28,7 +28,7 @@ HOST = "127.0.0.1"
 NEWER_ETCD = "/usr/local/lib/holdfast-peers/usr/bin/etcd"  # Installed by tools/deps if Debian's is old.
 ZOOKEEPER_JAR = "/usr/share/java/zookeeper.jar"
 WARM_COMPILER_SHARE = 0.05  # The JIT compilers of a warm JVM use less than this share of its CPU time.
-WARM_UP_LIMIT_S = 180
+WARM_UP_LIMIT_S = 90
 
 Endings = list[Callable[[], None]]  # To be called before the lib.Test finishes.
 
