@@ -1,188 +1,106 @@
-"""Start the services and the load programs of libraries.py, and run the rounds on one network.
-
-Each program in library_load takes the arguments MODE ADDRESS and reads one number per line: the seconds for which to
-cycle, or in the mode `waiters` the number of tasks.  It then prints the cycles, the elapsed seconds and its CPU
-seconds.  It keeps running between rounds, so that its connections and compiled code stay warm, and exits on any error.
-"""
+"""Warm the loads of libraries.py up, and run their rounds on one network."""
 import argparse
 import contextlib
-import functools
-import os
-import select
-import ssl
-import subprocess
 import sys
-import tempfile
 import time
-from collections.abc import Sequence
-from http.client import HTTPSConnection
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any
+from typing import NamedTuple, Optional
 
 import harness
-import peers_services as services
 import slow_network
-from libraries_bench.table import JAVA_THREADS, Load, Sample, Samples, comparisons, waiting_clients
+from libraries_bench import rows, warmup
+from libraries_bench.rows import HANDOFFS, Load, Program
+from libraries_bench.testbed import Testbed
+from libraries_bench.worker import Sample
 
-import cluster as lib  # type: ignore[import]  # harness sets the import path.
-from gateway import Gateway  # type: ignore[import]
-from released import wait_newest_level  # type: ignore[import]
-
-SOURCES = Path(__file__).resolve().parents[1] / "library_load"
-DESCRIPTORS = 1024
-LIMIT_S = 180
-PEERS = {"etcd3": (services.etcd, services.etcd_version), "kazoo": (services.zookeeper, services.zookeeper_version),
-         "redis": (services.redlock, services.redis_version)}
-JARS = {"Load": ["gson"],
-        "CuratorLoad": ["gson", "slf4j-api", "slf4j-nop", "curator-client", "curator-framework", "curator-recipes",
-                        "guava", "zookeeper"]}
+CURATOR = Program("java", "curator", "zookeeper")
+WARMUP_TASKS = 500
 
 
-class Worker:
-    """A running load program."""
-
-    def __init__(self, argv: list[str], ca_file: str) -> None:
-        env = {name: value for name, value in os.environ.items()
-               if not name.startswith("HOLDFAST_") and not name.lower().endswith("_proxy")}  # gRPC would use a proxy.
-        env.update(CA_FILE=ca_file, PYTHONPATH=str(SOURCES.parents[1] / "clients/python"))
-        # prlimit also sets the hard limit, to which Node.js and Go would raise the soft one.
-        self.process = subprocess.Popen(["prlimit", f"--nofile={DESCRIPTORS}", *argv], env=env, bufsize=0,
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-
-    def run(self, amount: float) -> Sample:
-        assert self.process.stdin and self.process.stdout
-        self.process.stdin.write(f"{amount}\n".encode())
-        deadline, descriptors, done = time.monotonic() + LIMIT_S, 0, False
-        while not done:
-            lib.check(time.monotonic() < deadline, f"the round did not finish within {LIMIT_S} s")
-            done = bool(select.select([self.process.stdout], [], [], 0.1)[0])
-            descriptors = max(descriptors, len(os.listdir(f"/proc/{self.process.pid}/fd")))
-        line = self.process.stdout.readline()
-        lib.check(line, "the load program exited; see its error above")
-        cycles, seconds, cpu_s = map(float, line.split())
-        return Sample(cycles, seconds, cpu_s, descriptors)
-
-    def close(self) -> None:
-        with self.process:
-            self.process.kill()
+class Results(NamedTuple):
+    """The results of one network."""
+    samples: dict[tuple[Load, float], list[Sample]]  # By load and amount.  A load that failed has no entry.
+    unsteady: set[Load]  # The loads whose warm-up reached its time limit.
+    problems: list[str]
 
 
-class Testbed:
-    """A Holdfast cluster.  Gateways and other services start when a load first needs them."""
+def amounts(options: argparse.Namespace, load: Load) -> Sequence[float]:
+    """Return the amounts with which a load is measured: tasks, holds or seconds."""
+    if load.workload == "waiters":
+        return list(options.tasks)
+    return [options.holds if load.workload in HANDOFFS else options.seconds]
 
-    def __init__(self, t: Any) -> None:
-        self.t = t
-        self.programs = tempfile.TemporaryDirectory()  # The data can be in /dev/shm, which often has noexec.
-        self.endings: services.Endings = []
-        self.addresses: dict[str, str] = {}
-        self.certificate, self.key = (os.path.join(t.directory, name) for name in ("gateway.crt", "gateway.key"))
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                        "-subj", "/CN=gateway", "-addext", f"subjectAltName=IP:{services.HOST}", "-keyout", self.key,
-                        "-out", self.certificate], capture_output=True, check=True, timeout=60)
-        self.cluster = t.cluster(services.NODES).start()
-        wait_newest_level(self.cluster)
 
-    def start_service(self, service: str) -> str:
-        if service in PEERS:
-            start, version = PEERS[service]
-            lib.check(version(), f"the server for {service} is not installed; run tools/deps peers")
-            return start(self.t, "", self.endings).targets[0]
-        tls = ("--tls-cert", self.certificate, "--tls-key", self.key) if service == "https" else ()
-        nodes = ",".join(node.client_address for node in harness.leader_first(self.cluster))
-        gateway = Gateway(self.cluster, service, ("--no-auth", *tls), nodes)
-        if tls:
-            context = ssl.create_default_context(cafile=self.certificate)
-            gateway.connection = lambda limit: HTTPSConnection(gateway.host, gateway.port, timeout=limit,
-                                                               context=context)
-        gateway.wait_ready()
-        return f"{service}://{gateway.host}:{gateway.port}"
+class Measurement:
+    """Runs one load at a time.  After a load has failed, its program takes no further part."""
 
-    @functools.cached_property
-    def go_program(self) -> str:
-        path = os.path.join(self.programs.name, "load")
-        subprocess.run(["go", "build", "-buildvcs=false", "-o", path], cwd=SOURCES, check=True, timeout=300)
-        return path
+    def __init__(self, options: argparse.Namespace, testbed: Testbed, results: Results) -> None:
+        self.options = options
+        self.testbed = testbed
+        self.results = results
+        self.warm: set[Load] = set()
+        self.failed: set[Program] = set()
 
-    def java_command(self, load: Load) -> list[str]:
-        main = "CuratorLoad" if load.mode == "curator" else "Load"
-        jars = [f"/usr/share/java/{name}.jar" for name in JARS[main]]
-        for jar in jars:
-            lib.check(os.path.exists(jar), f"{jar} is not installed; run tools/deps peers")
-        class_path = ":".join([self.programs.name, *jars])
-        if not Path(self.programs.name, f"{main}.class").exists():
-            subprocess.run(["javac", "-cp", class_path, "-d", self.programs.name, "-sourcepath",
-                            ".:../../clients/java/src/main/java", f"{main}.java"], cwd=SOURCES, check=True, timeout=300)
-        return ["java", "-cp", class_path, f"-Dthreads={JAVA_THREADS[load.client]}", main]
+    @contextlib.contextmanager
+    def recording_failure(self, load: Load) -> Iterator[None]:
+        try:
+            yield
+        except harness.FAILURES as error:
+            self.results.problems.append(f"{load}: {error}")
+            self.failed.add(load.program)
+            self.testbed.stop_worker(load.program)
 
-    def start_worker(self, load: Load) -> Worker:
-        service = "kazoo" if load.service == "curator" else load.service  # Both use the same ZooKeeper ensemble.
-        if service not in self.addresses:
-            self.addresses[service] = self.start_service(service)
-        if load.client == "go":
-            argv = [self.go_program]
-        elif load.client in JAVA_THREADS:
-            argv = self.java_command(load)
-        elif load.client == "node":
-            argv = ["node", str(SOURCES / "load.js")]
+    def warm_jvms(self, load: Load) -> None:
+        if load in self.warm:
+            return
+        worker, start = self.testbed.worker(load.program), time.monotonic()
+        amount = self.options.holds if load.workload in HANDOFFS else min(warmup.ROUND_S, self.options.max_warmup)
+        is_steady = warmup.until_steady(lambda: worker.run(load.workload, amount).rate,
+                                        self.testbed.jvms(load.program), self.options.max_warmup)
+        print(f"  {load}: {'steady' if is_steady else 'not steady'} after {time.monotonic() - start:.0f} s",
+              file=sys.stderr, flush=True)
+        self.warm.add(load)
+        if not is_steady:
+            self.results.unsteady.add(load)
+
+    def warm_up(self, load: Load) -> None:
+        program = load.program
+        if program.client == "java" or program.service == "zookeeper":
+            # A JIT compiler needs many calls, which 64 threads make much sooner than one thread or one queue.
+            self.warm_jvms(Load(CURATOR if program.service == "zookeeper" else program, "threads"))
+            self.warm_jvms(load)
+        elif load.workload == "waiters":
+            self.testbed.worker(program).run(load.workload, WARMUP_TASKS)
         else:
-            argv = [sys.executable, str(SOURCES / ("load_async.py" if load.client == "async" else "load.py"))]
-        return Worker([*argv, load.mode, self.addresses[service]], self.certificate)
+            for _ in range(3 if program.client == "node" else 1):  # Node.js has a JIT compiler too.
+                self.testbed.worker(program).run(load.workload, *amounts(self.options, load))
 
-    def close(self) -> None:
-        for end in self.endings:
-            end()
-        self.programs.cleanup()
-
-
-def warmup(load: Load, java_s: float) -> float:
-    """Return the amount of the unmeasured first round.  JVMs and Node.js need time for their JIT compilers."""
-    if load.mode == "waiters":
-        return 500
-    if load.client in JAVA_THREADS:
-        return java_s
-    return 5 if load.service == "kazoo" else 1.5 if load.client == "node" else 0.2
-
-
-def run_rounds(testbed: Testbed, loads: list[Load], amounts: Sequence[float], rounds: int, java_warmup_s: float,
-               problems: list[str]) -> Samples:
-    """Run one load at a time, in alternating order.  A load that fails is added to `problems` and has no samples."""
-    samples: Samples = {(load, amount): [] for load in loads for amount in amounts}
-    steps = [(load, warmup(load, java_warmup_s)) for load in loads]
-    for i in range(rounds):
-        steps += reversed(samples) if i % 2 else samples
-    workers: dict[Load, Worker] = {}
-    failed = set()
-    with contextlib.ExitStack() as stack:
-        for load, amount in steps:
-            if load in failed:
-                continue
-            try:
-                if load in workers:
-                    samples[load, amount].append(workers[load].run(amount))
-                else:
-                    workers[load] = stack.enter_context(contextlib.closing(testbed.start_worker(load)))
-                    workers[load].run(amount)
-            except harness.FAILURES as error:
-                problems.append(f"{' '.join(load)} {amount}: {error}")
-                failed.add(load)
-                if load in workers:
-                    workers[load].close()
-    return {key: value for key, value in samples.items() if key[0] not in failed}
+    def run(self, loads: list[Load], rounds: int) -> None:
+        """Warm the loads up, and let them take turns in an order that reverses with each round."""
+        for load in loads:
+            if load.program not in self.failed:
+                with self.recording_failure(load):
+                    self.warm_up(load)
+        samples: dict[tuple[Load, float], list[Sample]] = {
+            (load, amount): [] for load in loads for amount in amounts(self.options, load)}
+        for i in range(rounds):
+            for load, amount in reversed(samples) if i % 2 else samples:
+                if load.program not in self.failed:
+                    with self.recording_failure(load):
+                        samples[load, amount].append(self.testbed.worker(load.program).run(load.workload, amount))
+        self.results.samples.update((key, value) for key, value in samples.items() if len(value) == rounds)
 
 
-def measure(options: argparse.Namespace, network: str) -> tuple[Samples, list[str]]:
-    """Return the samples and errors of the selected rows.  The caller has entered `network`."""
-    problems: list[str] = []
-    samples: Samples = {}
+def measure(options: argparse.Namespace, network: str, baseline_tree: Optional[Path]) -> Results:
+    """Measure the selected tables.  The caller has entered `network`."""
+    results = Results({}, set(), [])
     parent = options.dir if network == "loopback" else slow_network.MEMORY
-    cycling = {load for row in comparisons(options) for load in (row.load, row.baseline)}
-    with harness.workspace(options.build, parent, problems) as t, contextlib.closing(Testbed(t)) as testbed:
-        if cycling:
-            print(f"{network}: cycles", file=sys.stderr, flush=True)
-            # This order puts each library next to its bare loop.
-            loads = sorted(cycling, key=lambda load: (load.service, load.client.replace("async", "python"), load.mode))
-            samples |= run_rounds(testbed, loads, [options.seconds], options.rounds, options.java_warmup, problems)
-        if network == "loopback" and (loads := waiting_clients(options)):
-            print(f"{network}: waiters", file=sys.stderr, flush=True)
-            samples |= run_rounds(testbed, loads, options.tasks, options.task_rounds, options.java_warmup, problems)
-    return samples, problems
+    with harness.workspace(options.build, parent, results.problems) as t, \
+            contextlib.closing(Testbed(t, baseline_tree)) as testbed:
+        measurement = Measurement(options, testbed, results)
+        for table in options.tables:
+            if (loads := rows.loads(options, table)) and (table != "waiters" or network == "loopback"):
+                print(f"{network}: {table}", file=sys.stderr, flush=True)
+                measurement.run(loads, options.task_rounds if table == "waiters" else options.rounds)
+    return results

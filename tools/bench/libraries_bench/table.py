@@ -1,114 +1,84 @@
-"""The rows of libraries.py, and their Markdown tables."""
+"""The Markdown tables of libraries.py."""
 import argparse
 from collections.abc import Callable
 from statistics import median
-from typing import NamedTuple
+from typing import Optional
 
+from libraries_bench import rows
+from libraries_bench.measure import Results, amounts
+from libraries_bench.rows import CONTENDERS, NETWORKS, Load, Row
+from libraries_bench.worker import Sample
 from peers_bench.table import number
 
-CLIENTS = {"python": "Python", "async": "Python, asyncio", "node": "Node.js", "go": "Go", "java": "Java",
-           "java64": "Java, 64 threads"}
-JAVA_THREADS = {"java": 1, "java64": 64}
-NETWORKS = {"loopback": "loopback", "1ms": "1 ms network"}
-BARE_LOOPS = {"python": "`http.client`", "node": "`node:http`", "go": "`net/http`",
-              **dict.fromkeys(JAVA_THREADS, "`HttpClient`")}
-
-
-class Load(NamedTuple):
-    """One process of library_load."""
-    client: str
-    mode: str
-    service: str
-
-
-class Sample(NamedTuple):
-    cycles: float
-    seconds: float
-    cpu_s: float
-    descriptors: int
-
-
-class Comparison(NamedTuple):
-    label: str
-    load: Load
-    baseline: Load
-
-
-# The samples of one network, by load and amount (seconds or tasks).  A load that failed has no entry.
-Samples = dict[tuple[Load, float], list[Sample]]
-
-
-def comparisons(options: argparse.Namespace) -> list[Comparison]:
-    rows = []
-    for client, title in CLIENTS.items():
-        language = "python" if client == "async" else client
-        rows += [Comparison(f"{title} / {BARE_LOOPS[language]}, {scheme.upper()}", Load(client, "library", scheme),
-                            Load(language, "bare", scheme))
-                 for scheme in ("http", "https")]
-    python = Load("python", "library", "http")
-    rows += [Comparison("Python / python-etcd3", python, Load("python", "etcd3", "etcd3")),
-             Comparison("Python / Kazoo", python, Load("python", "kazoo", "kazoo")),
-             Comparison("Python / redis-py (one server)", python, Load("python", "redis", "redis"))]
-    rows += [Comparison(f"{CLIENTS[client]} / Curator", Load(client, "library", "http"),
-                        Load(client, "curator", "curator")) for client in JAVA_THREADS]
-    return [row for row in rows if row.load.client in options.clients and row.baseline.service in options.rows]
-
-
-def waiting_clients(options: argparse.Namespace) -> list[Load]:
-    if "waiters" not in options.rows or "loopback" not in options.networks:
-        return []
-    return [Load(client, "waiters", "http") for client in options.clients if client in ("async", "node", "go")]
+UNSTEADY = "‡"
+Metric = Callable[[Sample], float]
 
 
 def rate(sample: Sample) -> float:
-    return sample.cycles / sample.seconds
+    return sample.rate
 
 
 def cpu_us(sample: Sample) -> float:
-    return 1e6 * sample.cpu_s / sample.cycles
+    return 1e6 * sample.cpu_s / sample.operations
 
 
-def ratio(ours: list[Sample], baseline: list[Sample], metric: Callable[[Sample], float]) -> str:
+def ratio(ours: list[Sample], others: list[Sample], metric: Metric) -> str:
     """Format the median of the rounds' ratios, which cancels slow changes in the host's speed."""
-    value = median(metric(a) / metric(b) for a, b in zip(ours, baseline))
+    value = median(metric(a) / metric(b) for a, b in zip(ours, others))
     return f"{value:.2f}"
 
 
-def markdown(headings: list[str], rows: list[list[str]]) -> str:
-    first, *rest = (f"| {' | '.join(cells)} |\n" for cells in (headings, *rows))
-    return f"{first}|---|{'--:|' * (len(headings) - 1)}\n{''.join(rest)}"
+def markdown(headings: list[str], lines: list[list[str]]) -> str:
+    first, *rest = (f"| {' | '.join(cells)} |\n" for cells in (headings, *lines))
+    text = f"{first}|---|{'--:|' * (len(headings) - 1)}\n{''.join(rest)}"
+    return text + (f"\n{UNSTEADY} The JVMs were not steady when their warm-up ended.\n" if UNSTEADY in text else "")
 
 
-def cycles_row(row: Comparison, seconds: float, results: list[Samples]) -> list[str]:
-    def cell(samples: Samples, metric: Callable[[Sample], float]) -> str:
-        ours, baseline = samples.get((row.load, seconds)), samples.get((row.baseline, seconds))
-        if not ours or not baseline:
-            return "failed"
-        pair = " / ".join(number(median(map(metric, side))) for side in (ours, baseline))
-        return f"{pair} ({ratio(ours, baseline, metric)})"
+def cell(options: argparse.Namespace, row: Row, results: Results, metric: Metric) -> str:
+    loads = [load for load in (row.load, row.other) if load]
+    sides = [results.samples.get((load, amounts(options, load)[0]), []) for load in loads]
+    if not all(sides):
+        return "failed"
+    text = " / ".join(number(median(map(metric, side))) + UNSTEADY * (load in results.unsteady)
+                      for load, side in zip(loads, sides))
+    return f"{text} ({ratio(sides[0], sides[1], metric)})" if row.other else text
 
-    return [row.label, *(cell(samples, rate) for samples in results), cell(results[0], cpu_us)]
+
+def rates_table(options: argparse.Namespace, selected: list[Row], results: dict[str, Results], heading: str,
+                unit: str, cpu_heading: Optional[str] = None) -> str:
+    """Return a table with a rate for each network, and optionally with the CPU time on the first network."""
+    columns: dict[str, tuple[Results, Metric]] = {
+        f"{unit}, {NETWORKS[network]}": (results[network], rate) for network in results}
+    if cpu_heading:
+        columns[cpu_heading] = next(iter(results.values())), cpu_us
+    return markdown([heading, *columns],
+                    [[row.label, *(cell(options, row, *column) for column in columns.values())] for row in selected])
 
 
-def waiters_row(load: Load, tasks: list[int], samples: Samples) -> list[str]:
-    runs = [samples.get((load, n), []) for n in tasks]
+def waiters_cells(load: Load, tasks: list[int], results: Results) -> list[str]:
+    runs = [results.samples.get((load, n), []) for n in tasks]
     if not all(runs):
-        return [CLIENTS[load.client], *["failed"] * (len(tasks) + 2)]
-    return [CLIENTS[load.client], *(f"{median(sample.seconds for sample in run):.2f} s" for run in runs),
+        return ["failed"] * (len(tasks) + 2)
+    return [*(f"{median(sample.seconds for sample in run):.2f} s" for run in runs),
             ratio(runs[0], runs[-1], rate) if len(runs) > 1 else "–",
             str(max(sample.descriptors for run in runs for sample in run))]
 
 
-def tables(options: argparse.Namespace, results: dict[str, Samples]) -> str:
-    text = ""
-    if rows := comparisons(options):
-        text += f"\nOne client; medians of {options.rounds} rounds of {options.seconds:g} s, and of their ratios:\n\n"
-        text += markdown(["library / baseline", *(f"cycles/s, {NETWORKS[name]}" for name in results),
-                          "client CPU per cycle, us"],
-                         [cycles_row(row, options.seconds, list(results.values())) for row in rows])
-    if loads := waiting_clients(options):
-        text += f"\nTime until all tasks have used one semaphore; medians of {options.task_rounds} rounds:\n\n"
-        text += markdown(["library", *(f"{n:,} tasks".replace(",", " ") for n in options.tasks),
-                          "growth of the time per task", "peak descriptors"],
-                         [waiters_row(load, options.tasks, results["loopback"]) for load in loads])
-    return text
+def table(options: argparse.Namespace, name: str, results: dict[str, Results], conditions: str) -> str:
+    """Return one of rows.TABLES.  Each has its own date and host, because it can be measured alone."""
+    selected = rows.selected(options, name)
+    if name == "waiters":
+        return f"{conditions}; medians of {options.task_rounds} rounds.\n\n" + markdown(
+            ["library", *(f"{n:,} tasks".replace(",", " ") for n in options.tasks), "growth of the time per task",
+             "peak descriptors"],
+            [[row.label, *waiters_cells(row.load, options.tasks, results["loopback"])] for row in selected])
+    if name == "handoffs":
+        return (f"{conditions}; medians of {options.rounds} rounds of {options.holds - CONTENDERS} holds.\n\n"
+                + rates_table(options, selected, results, "library / peer", "handoffs/s"))
+    return (f"{conditions}; medians of {options.rounds} rounds of {options.seconds:g} s.\n\n"
+            + rates_table(options, selected, results, "library / baseline", "cycles/s", "client CPU per cycle, us"))
+
+
+def baseline_table(options: argparse.Namespace, results: dict[str, Results]) -> str:
+    selected = [row for name in options.tables for row in rows.against_baseline(options, name)]
+    return rates_table(options, selected, results, f"this checkout / {options.baseline}", "per second")

@@ -8,13 +8,15 @@ final class CuratorLoad {
     }
 
     public static void main(String[] args) throws Exception {
-        try (var curator = CuratorFrameworkFactory.newClient(args[1], new RetryOneTime(100))) {
+        Load.runRounds(() -> {
+            var curator = CuratorFrameworkFactory.newClient(args[1], new RetryOneTime(100));
             curator.start();
-            Load.runRounds(name -> {
+            return (name, mayWait) -> {
+                // Each acquire has its own mutex and thus its own node, so threads contend only through ZooKeeper.
                 var mutex = new InterProcessMutex(curator, "/" + name);
                 mutex.acquire();
-                mutex.release();
-            });
-        }
+                return mutex::release;
+            };
+        });
     }
 }

@@ -1,4 +1,4 @@
-// The Go loads of tools/bench/libraries.py. libraries_bench/measure.py describes the input and output.
+// The Go loads of tools/bench/libraries.py. libraries_bench/worker.py describes the input and output.
 package main
 
 import (
@@ -14,14 +14,20 @@ import (
 	"net/http"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
-	"syscall"
+	"sync/atomic"
 	"time"
 
 	"holdfast.invalid/holdfast"
 )
 
-const slots = 10
+const (
+	slots      = 10
+	contenders = 16
+	// The first holds are long, so that the queue fills and a second holder would overlap.
+	firstHolds = 2 * time.Millisecond
+)
 
 var (
 	ctx  = context.Background()
@@ -66,14 +72,40 @@ func bare(url string) func() {
 	return func() { post("/locks/release", request{Token: post("/locks/acquire", request{TTL: 30})}) }
 }
 
-func repeat(seconds float64, cycle func()) (cycles int) {
-	for start := time.Now(); cycles == 0 || time.Since(start).Seconds() < seconds; cycles++ {
+func cycles(seconds float64, cycle func()) []any {
+	start, count := time.Now(), 0
+	for ; count == 0 || time.Since(start).Seconds() < seconds; count++ {
 		cycle()
 	}
-	return cycles
+	return []any{count, time.Since(start).Seconds()}
 }
 
-func waiters(client *holdfast.Client, tasks int) int {
+func handoffs(client *holdfast.Client, amount int64) (numbers []any) {
+	var holds atomic.Int64
+	origin, results := time.Now(), make(chan []any)
+	for i := 0; i < contenders; i++ {
+		go func(contender int) {
+			var own []any
+			for holds.Load() < amount {
+				lock := must(client.Lock(ctx, name, holdfast.Options{Wait: time.Hour}))
+				start := time.Since(origin).Seconds()
+				if holds.Add(1) <= contenders {
+					time.Sleep(firstHolds)
+				}
+				own = append(own, contender, start, time.Since(origin).Seconds())
+				check(lock.Release())
+			}
+			results <- own
+		}(i)
+	}
+	for i := 0; i < contenders; i++ {
+		numbers = append(numbers, <-results...)
+	}
+	return numbers
+}
+
+func waiters(client *holdfast.Client, tasks int) []any {
+	start := time.Now()
 	other := must(client.Lock(ctx, name+"-other", holdfast.Options{TTL: 3 * time.Second}))
 	var group sync.WaitGroup
 	group.Add(tasks)
@@ -87,28 +119,23 @@ func waiters(client *holdfast.Client, tasks int) int {
 	}
 	group.Wait()
 	check(other.Release()) // Fails if the tasks have starved its renewals.
-	return tasks
-}
-
-func cpuSeconds() float64 {
-	var usage syscall.Rusage
-	check(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
-	return float64(usage.Utime.Nano()+usage.Stime.Nano()) / 1e9
+	return []any{tasks, time.Since(start).Seconds()}
 }
 
 func main() {
 	mode, url := os.Args[1], os.Args[2]
 	client := must(holdfast.New(holdfast.Config{URL: url, CAFile: os.Getenv("CA_FILE")}))
-	bareCycle := bare(url)
-	libraryCycle := func() { check(must(client.Lock(ctx, name, holdfast.Options{})).Release()) }
-	run := map[string]func(float64) int{
-		"bare":    func(seconds float64) int { return repeat(seconds, bareCycle) },
-		"library": func(seconds float64) int { return repeat(seconds, libraryCycle) },
-		"waiters": func(tasks float64) int { return waiters(client, int(tasks)) },
+	cycle := map[string]func(){
+		"bare":    bare(url),
+		"library": func() { check(must(client.Lock(ctx, name, holdfast.Options{})).Release()) },
 	}[mode]
+	workloads := map[string]func(float64) []any{
+		"cycles":   func(seconds float64) []any { return cycles(seconds, cycle) },
+		"handoffs": func(holds float64) []any { return handoffs(client, int64(holds)) },
+		"waiters":  func(tasks float64) []any { return waiters(client, int(tasks)) },
+	}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		start, cpu := time.Now(), cpuSeconds()
-		cycles := run(must(strconv.ParseFloat(lines.Text(), 64)))
-		fmt.Println(cycles, time.Since(start).Seconds(), cpuSeconds()-cpu)
+		workload, amount, _ := strings.Cut(lines.Text(), " ")
+		fmt.Println(workloads[workload](must(strconv.ParseFloat(amount, 64)))...)
 	}
 }

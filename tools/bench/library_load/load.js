@@ -1,4 +1,4 @@
-// The Node.js loads of tools/bench/libraries.py.  libraries_bench/measure.py describes the input and output.
+// The Node.js loads of tools/bench/libraries.py.  libraries_bench/worker.py describes the input and output.
 "use strict";
 
 const { readFileSync } = require("node:fs");
@@ -8,6 +8,8 @@ const { Client } = require("../../clients/node");
 
 const NAME = `bench/${process.pid}`;
 const SLOTS = 10;
+const CONTENDERS = 16;
+const FIRST_HOLDS_MS = 2; // The first holds are long, so that the queue fills and a second holder would overlap.
 const [mode, url] = process.argv.slice(2);
 const client = new Client(url, { caFile: process.env.CA_FILE });
 const { protocol, hostname, port } = new URL(url);
@@ -28,21 +30,41 @@ function post(path, fields) {
   });
 }
 
-/** @type {(seconds: number, cycle: () => Promise<unknown>) => Promise<number>} */
-async function repeat(seconds, cycle) {
-  let cycles = 0;
-  for (const end = performance.now() + 1000 * seconds; cycles === 0 || performance.now() < end; cycles++) await cycle();
-  return cycles;
-}
+const now = () => performance.now() / 1000;
 
-/** @type {Record<string, (amount: number) => Promise<number>>} */
-const MODES = {
-  bare: (seconds) => repeat(seconds, async () => {
+/** @type {Record<string, () => Promise<unknown>>} */
+const CYCLES = {
+  async bare() {
     const { token } = await post("/locks/acquire", { ttl: 30 });
     await post("/locks/release", { token });
-  }),
-  library: (seconds) => repeat(seconds, async () => (await client.lock(NAME)).release()),
+  },
+  library: async () => (await client.lock(NAME)).release(),
+};
+
+/** @type {Record<string, (amount: number) => Promise<number[]>>} */
+const WORKLOADS = {
+  async cycles(seconds) {
+    const start = now();
+    let count = 0;
+    for (; count === 0 || now() - start < seconds; count++) await CYCLES[mode]();
+    return [count, now() - start];
+  },
+  async handoffs(amount) {
+    /** @type {number[][]} */
+    const holds = [];
+    await Promise.all(Array.from({ length: CONTENDERS }, async (_, contender) => {
+      while (holds.length < amount) {
+        const lock = await client.lock(NAME, { wait: Infinity });
+        const start = now();
+        if (holds.length < CONTENDERS) await sleep(FIRST_HOLDS_MS);
+        holds.push([contender, start, now()]);
+        await lock.release();
+      }
+    }));
+    return holds.flat();
+  },
   async waiters(tasks) {
+    const start = now();
     const other = await client.lock(`${NAME}-other`, { ttl: 3 });
     await Promise.all(Array.from({ length: tasks }, async () => {
       const lock = await client.lock(NAME, { limit: SLOTS, wait: Infinity });
@@ -50,16 +72,14 @@ const MODES = {
       await lock.release();
     }));
     await other.release(); // Rejects if the tasks have starved its renewals.
-    return tasks;
+    return [tasks, now() - start];
   },
 };
 
 async function main() {
   for await (const line of createInterface({ input: process.stdin })) {
-    const start = performance.now(), cpu = process.cpuUsage();
-    const cycles = await MODES[mode](Number(line));
-    const { user, system } = process.cpuUsage(cpu);
-    console.log(`${cycles} ${(performance.now() - start) / 1e3} ${(user + system) / 1e6}`);
+    const [workload, amount] = line.split(" ");
+    console.log((await WORKLOADS[workload](Number(amount))).join(" "));
   }
 }
 
