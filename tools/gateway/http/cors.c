@@ -4,8 +4,8 @@
 
 /* Response headers exposed to scripts in addition to the CORS-safelisted ones. */
 static const char exposed[] =
-    "Allow, RateLimit, RateLimit-Limit, RateLimit-Policy, RateLimit-Remaining, RateLimit-Reset, "
-    "Retry-After, traceparent, WWW-Authenticate";
+    "Allow, Holdfast-Grant, RateLimit, RateLimit-Limit, RateLimit-Policy, RateLimit-Remaining, "
+    "RateLimit-Reset, Retry-After, traceparent, WWW-Authenticate";
 
 static const char *header(const struct http_request *request, const char *name)
 {
