@@ -359,8 +359,8 @@ struct hold *
 grant_one_again(struct lock_table *t, const struct acquisition *r, struct hold *h, bool waited)
 {
     if (h->ttl_ms != 0 && r->ttl_ms != 0) {
-        h = hold_renew(t, hold_claim_again(t, h), r->ttl_ms, r->mtime_ns, r->session->id,
-                       r->no_less);
+        bool no_less = r->no_less || hold_keeps_deadline(t, h);
+        h = hold_renew(t, hold_claim_again(t, h), r->ttl_ms, r->mtime_ns, r->session->id, no_less);
         effect_hold(t, LOCK_EFFECT_RENEWED, h);
         h = r->no_less ? hold_update_note(t, h, r->note) : h;
     }

@@ -96,13 +96,14 @@ enum lock_code op_renew(struct op *o)
     uint64_t ttl_ms = o->c->ttl_ms != 0 ? o->c->ttl_ms : h->ttl_ms;
     if (h->ttl_ms == 0 || !ttl_valid(ttl_ms))
         return LOCK_INVALID;
+    bool no_less = (o->c->flags & LOCK_F_NO_LESS) != 0 || hold_keeps_deadline(o->t, h);
     struct hold *first = NULL;
     for (struct hold *piece = h, *next; piece != NULL; piece = next) {
         next = next_piece(piece);
         uint64_t mtime_ns =
             (o->c->flags & LOCK_F_SAME_TIME) != 0 ? hold_mtime(piece) : o->c->mtime_ns;
-        piece = hold_renew(o->t, hold_claim_again(o->t, piece), ttl_ms, mtime_ns, o->s->id,
-                           (o->c->flags & LOCK_F_NO_LESS) != 0);
+        piece =
+            hold_renew(o->t, hold_claim_again(o->t, piece), ttl_ms, mtime_ns, o->s->id, no_less);
         if (renewal_pins(o, piece))
             lease_pin(o->t, piece);
         first = first == NULL ? piece : first;

@@ -327,6 +327,10 @@ static void put_effect(struct buf *b, const struct lock_effect *e)
     if (e->type == LOCK_EFFECT_WAIT_READY) {
         buf_printf(b, " s%" PRIu64 " ticket=%" PRIu64 " cursor=%" PRIu64, e->session_id, e->token,
                    e->seq);
+        if (e->fencing_token != 0) {
+            put_bytes(b, " ", e->path);
+            buf_printf(b, "#%" PRIu64 " d%" PRIu64, e->fencing_token, e->deadline_ns / MS);
+        }
         return;
     }
     if (e->path.size == 0 && e->owner.size == 0 && e->session_id != 0 &&
