@@ -5,26 +5,14 @@
 #define SETUP(level)                                                                               \
     {"@0 level level=" level, "ok"}, {"open ttl=9000", "ok s1 d9000"},                             \
         {"open ttl=9000", "ok s2 d9000"},                                                          \
-    {                                                                                              \
-        "s1 acquire a by=h X ttl=8000", "ok #1 d8000 | granted a h X#1"                            \
-    }
+        {"s1 acquire a by=h X ttl=8000", "ok #1 d8000 | granted a h X#1"}
 #define ACQUIRE "s1 acquire a by=http/o X no_less wait_id=w ticket=7 wait_ttl=1000"
-#define POLL                                                                                       \
-    {                                                                                              \
-        "s1 wait wait_id=w", "ok s3"                                                               \
-    }
+#define POLL    {"s1 wait wait_id=w", "ok s3"}
 #define WAITER  {ACQUIRE " ttl=5000", "waiting s3 | queued a http/o X; wanted a h X#1"}, POLL
 #define GRANTED "ok | ended a h X#1 released; granted a http/o X#2 s3/7; ready s1 ticket=7 cursor=2"
 /* The client relies on the token 2 until 1000 ms. */
-#define HANDOFF                                                                                    \
-    SETUP("10"), WAITER,                                                                           \
-    {                                                                                              \
-        "@100 s1 release a by=h", GRANTED " a#2 d1000"                                             \
-    }
-#define IS_HELD                                                                                    \
-    {                                                                                              \
-        "@999 s2 acquire a by=rival X", "conflict holder=http/o"                                   \
-    }
+#define HANDOFF SETUP("10"), WAITER, {"@100 s1 release a by=h", GRANTED " a#2 d1000"}
+#define IS_HELD {"@999 s2 acquire a by=rival X", "conflict holder=http/o"}
 #define RENEWED " | renewed a http/o X#2"
 
 static void test_event_has_the_deadline_of_the_lease(void **state)
