@@ -15,13 +15,13 @@ uint64_t client_clock_ns(const struct world *w, const struct client *c)
     return clock_local_ns(w->now_ns, c->drift_ppm, c->offset_ns);
 }
 
-/* Every owner begins with letters, followed by the number of its client. */
+/* Every owner begins with letters and slashes, followed by the number of its client. */
 struct client *client_of_owner(struct world *w, struct bytes owner)
 {
     const char *p = owner.data;
     unsigned number = 0;
     size_t i = 0;
-    while (i < owner.size && p[i] >= 'a' && p[i] <= 'z')
+    while (i < owner.size && ((p[i] >= 'a' && p[i] <= 'z') || p[i] == '/'))
         i++;
     while (i < owner.size && p[i] >= '0' && p[i] <= '9')
         number = number * 10 + (unsigned)(p[i++] - '0');
@@ -38,12 +38,25 @@ static void client_start_mount(struct client *c, struct world *w)
     }
 }
 
+static bool is_meddler(const struct world *w, const struct client *c)
+{
+    return w->options.handoffs && w->meddles && c->number == 0;
+}
+
+static void client_start_library(struct client *c, struct world *w)
+{
+    c->waits.ttl_ms = world_lasting(w, 600, 1500);
+    c->waits.takes_grants = world_chance(w, 800);
+}
+
 void client_start(struct client *c, struct world *w, unsigned kinds)
 {
     if (w->options.reads)
         kinds = 1;
-    if (kinds >= 2 && c->mount == NULL && c->number + MOUNT_PROCESSES <= w->n_clients &&
-        (kinds == 3 || world_chance(w, 500)))
+    if (w->options.handoffs && c->mount == NULL && (c->number < 3 || world_chance(w, 700)))
+        client_start_library(c, w);
+    else if (kinds >= 2 && c->mount == NULL && c->number + MOUNT_PROCESSES <= w->n_clients &&
+             (kinds == 3 || world_chance(w, 500)))
         client_start_mount(c, w);
     else if (kinds >= 1 && c->mount == NULL && !w->options.jobs && world_chance(w, 600))
         c->app = app_new(w, c->number, PATHS);
@@ -85,7 +98,7 @@ static uint64_t deadline_from(uint64_t sent_ns, uint64_t stamp_ns, uint64_t dead
     return span > allowance ? sent_ns + span - allowance : sent_ns;
 }
 
-static uint64_t deadline_local(const struct client *c, uint64_t deadline_ns)
+uint64_t client_deadline_ns(const struct client *c, uint64_t deadline_ns)
 {
     return deadline_from(c->pair_sent_ns, c->pair_stamp_ns, deadline_ns);
 }
@@ -160,6 +173,11 @@ request_command(struct world *w, struct client *c, enum slot slot, Hf__Command *
 void client_send(struct world *w, struct client *c, Hf__Command *m, unsigned path)
 {
     request_command(w, c, SLOT_OP, m, path);
+}
+
+void client_send_in(struct world *w, struct client *c, enum slot s, Hf__Command *m, unsigned path)
+{
+    request_command(w, c, s, m, path);
 }
 
 static void ask_keepalive(struct world *w, struct client *c)
@@ -422,6 +440,9 @@ static void session_forget(struct client *c)
     }
     c->requests[SLOT_OP].active = false;
     c->requests[SLOT_KEEPALIVE].active = false;
+    c->requests[SLOT_CANCEL].active = false;
+    c->waits.poll.state = POLL_CLOSED;
+    c->waits.late.ticket.number = 0; /* The release may not have been executed. */
 }
 
 /* A keepalive that waits for a stalled disk still extends the session and its holds. */
@@ -520,8 +541,12 @@ static void client_act_overlapping(struct world *w, struct client *c)
 
 static void client_act_over_http(struct world *w, struct client *c)
 {
-    if (!world_is_quiet(w) && world_chance(w, 50)) {
+    if (!world_is_quiet(w) && world_chance(w, w->options.handoffs ? 10 : 50)) {
         session_forget(c); /* The next request goes to another gateway. */
+        return;
+    }
+    if (w->options.handoffs) {
+        handoff_act(w, c);
         return;
     }
     if (world_is_quiet(w) || world_chance(w, 300))
@@ -566,8 +591,12 @@ void client_think(struct world *w, struct client *c)
         probe_act(w, c);
     else if (w->options.jobs)
         breaker_act(w, c->number);
+    else if (is_meddler(w, c))
+        handoff_meddle(w, c);
     else if (c->waits.ttl_ms != 0 && (waits_are_pending(c) || has_level(w, LOCK_LEVEL_LIVENESS)))
         client_act_over_http(w, c);
+    else if (c->waits.ttl_ms != 0 && w->options.handoffs)
+        return; /* handoff_act() releases only the locks of tickets. */
     else if (world_is_quiet(w))
         client_give_back(w, c);
     else if (w->options.overlap)
@@ -637,7 +666,7 @@ static void reply_acquire(struct world *w,
     if (r->deadline_ns != 0) {
         /* Use the later of two deadlines: from this request, or from the newest response. */
         uint64_t own_ns = deadline_from(q->first_ns, r->stamp_ns, r->deadline_ns);
-        uint64_t pair_ns = deadline_local(c, r->deadline_ns);
+        uint64_t pair_ns = client_deadline_ns(c, r->deadline_ns);
         b->deadline_ns = own_ns > pair_ns ? own_ns : pair_ns;
         world_promised(w, r->token, r->deadline_ns);
     }
@@ -725,7 +754,11 @@ static void reply_result(struct world *w, struct client *c, enum slot slot, cons
         probe_reply(w, c, r);
         return;
     }
-    if (q->has_wait_id)
+    if (q->ends_ticket) {
+        handoff_on_canceled(w, c, q->path);
+        return;
+    }
+    if (q->has_wait_id && slot == SLOT_OP)
         waits_reply(w, c, e);
     bool is_of_file = q->op == LOCK_OP_RENAME && q->moving.token == 0;
     switch (q->meddles || is_of_file ? 0 : q->op) {

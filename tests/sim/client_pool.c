@@ -106,6 +106,17 @@ void pool_ask(struct world *w, struct client *c)
     c->requests[SLOT_OP].meddles = true; /* The client does not rely on the result. */
 }
 
+void pool_describe(Hf__Command *m, ProtobufCBinaryData paths[POOL_MEMBERS], unsigned count)
+{
+    for (unsigned i = 0; i < POOL_MEMBERS; i++)
+        paths[i] = pack_binary(bytes_str(members[i]));
+    m->paths = paths;
+    m->n_paths = POOL_MEMBERS;
+    m->flags |= count < POOL_MEMBERS ? LOCK_F_ANY : 0;
+    m->count = count > 1 && count < POOL_MEMBERS ? count : 0;
+    m->lock_delay_ms = DELAY_MS;
+}
+
 void pool_check_grant(struct world *w,
                       uint64_t stamp_ns,
                       const struct lock_effects *effects,

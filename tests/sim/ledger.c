@@ -68,6 +68,7 @@ struct token_record {
     bool exclusive;
     bool expired;
     bool was_renamed;
+    bool is_of_pool;
     bool has_parts; /* An fcntl lock, which can be released in part. */
 };
 
@@ -140,6 +141,7 @@ static void token_granted(struct world *w, const struct lock_effect *e)
         .start = e->start,
         .end = e->end,
         .exclusive = e->mode == LOCK_EXCLUSIVE,
+        .is_of_pool = pool_has_member(e->path),
         .has_parts = e->kind == LOCK_KIND_POSIX || e->kind == LOCK_KIND_OFD,
     };
 }
@@ -208,6 +210,16 @@ bool world_lease_ends_within(const struct world *w, uint64_t token, uint64_t spa
     /* The holder's margin for clock drift grows from the latest renewal on. */
     until_ns += (until_ns - t->renewed_ns) / 127 + 6 * MS;
     return t->ended_ns != 0 || (t->promised_ns != 0 && t->promised_ns <= until_ns);
+}
+
+struct lease_times ledger_lease_times(const struct world *w, uint64_t token)
+{
+    const struct token_record *t = token_find(w->ledger, token);
+    uint64_t now_ns = w->ledger->last_stamp_ns;
+    if (t == NULL)
+        return (struct lease_times){0};
+    return (struct lease_times){t->promised_ns - t->granted_ns,
+                                t->promised_ns > now_ns ? t->promised_ns - now_ns : 0};
 }
 
 static void token_judge(struct world *w, const struct token_record *t)
@@ -353,12 +365,17 @@ static void decided(struct world *w, const struct lock_effect *e, enum lock_code
     t->token = e->token;
 }
 
-/* Record a new waiter of a wait lease.  A ticket can queue again after it has left the queue. */
-static void ticket_queued(struct world *w, const struct lock_command *c, uint64_t session_id)
+static void wait_lease_used(struct world *w, const struct lock_command *c, uint64_t session_id)
 {
     if (session_at(w->ledger, session_id) == NULL)
         session_opened(w, c, &(struct lock_result){.session_id = session_id});
     session_at(w->ledger, session_id)->wait_ttl_ms = c->wait_ttl_ms;
+}
+
+/* Record a new waiter of a wait lease.  A ticket can queue again after it has left the queue. */
+static void ticket_queued(struct world *w, const struct lock_command *c, uint64_t session_id)
+{
+    wait_lease_used(w, c, session_id);
     struct told *t = told_at(w->ledger, session_id, c->ticket);
     if (t->code == LOCK_QUEUED)
         world_fail(w, "ticket %llu is queued twice", (unsigned long long)c->ticket);
@@ -385,6 +402,21 @@ static void unconfirmed_grant_check(struct world *w, const struct lock_effect *e
         e->deadline_ns > session_at(w->ledger, e->session_id)->deadline_ns)
         world_fail(w, "token %llu is not confirmed, but outlasts the session of its waiter",
                    (unsigned long long)e->token);
+}
+
+/* A client starts work on the grant in a WAIT_READY event, which must therefore describe all of it. */
+static void reported_grant_check(struct world *w, const struct lock_effect *e)
+{
+    const struct token_record *t = token_find(w->ledger, e->fencing_token);
+    if (e->fencing_token == 0)
+        return;
+    if (t == NULL || t->is_of_pool)
+        world_fail(w, "an event reports token %llu, which is not the grant of a single lock",
+                   (unsigned long long)e->fencing_token);
+    else if (e->deadline_ns != t->promised_ns)
+        world_fail(w, "an event reports the deadline %llu for token %llu, which expires at %llu",
+                   (unsigned long long)e->deadline_ns, (unsigned long long)t->token,
+                   (unsigned long long)t->promised_ns);
 }
 
 /* A retry must get the original result, unless the granted hold has since ended. A POSIX lock
@@ -782,10 +814,14 @@ static void effect_check(struct world *w,
     struct ledger *l = w->ledger;
     struct told *told;
     trace(w, e, stamp_ns);
+    if (e->type == LOCK_EFFECT_WAIT_READY)
+        reported_grant_check(w, e);
     /* A request for a pool has several places and tokens.  client_pool.c checks its grants. */
     if (pool_has_member(e->path) && e->type != LOCK_EFFECT_ENDED) {
         if (e->type == LOCK_EFFECT_GRANTED)
             token_granted(w, e);
+        if (e->type == LOCK_EFFECT_QUEUED && c->ticket != 0)
+            wait_lease_used(w, c, e->session_id);
         return;
     }
     switch (e->type) {

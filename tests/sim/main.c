@@ -57,6 +57,7 @@ static int usage(void)
             "           [--gates]            with --mounts: a new daemon runs before it replays\n"
             "           [--lock-first]       with --mounts: lock a lease before any command\n"
             "           [--waits]            mounts whose processes also use wait directories\n"
+            "           [--handoffs]         most clients wait as the client libraries do\n"
             "           [--jobs]             mounts with lost= and grace= run trees of processes\n"
             "           [--lasting]          slow disks and links that never recover\n"
             "           [--overlap]          writers and tree waiters against overlapping readers\n"
@@ -138,6 +139,8 @@ static bool arguments_parse(struct arguments *a, int argc, char **argv)
             a->options.locks_first = true;
         else if (strcmp(argv[i], "--waits") == 0)
             a->options.waits = a->options.mounts = true;
+        else if (strcmp(argv[i], "--handoffs") == 0)
+            a->options.handoffs = true;
         else if (strcmp(argv[i], "--jobs") == 0)
             a->options.jobs = true;
         else if (strcmp(argv[i], "--lasting") == 0)
@@ -162,6 +165,7 @@ struct totals {
     uint64_t seeds, events, entries, elections, crashes, images, snapshots, done, grants, reads,
         changes, shared_slots, renamed, trees, torn, failed_writes, rotten, refused, refused_images,
         replaced, by_loop, overtakings, tickets, cut_off, dead, probed, quota_errors;
+    uint64_t handoffs, confirmations, handoff_renewals, late_acquires;
     uint64_t *leaderless_ns; /* Owned; failover times of otherwise healthy clusters. */
     size_t n_leaderless;
     uint64_t digest; /* Digest of all events. */
@@ -240,6 +244,10 @@ static void totals_add(struct totals *t, const struct world *w)
     t->overtakings += w->n_overtakings;
     t->quota_errors += w->n_quota_errors;
     t->tickets += w->n_tickets;
+    t->handoffs += w->n_handoffs;
+    t->confirmations += w->n_confirmations;
+    t->handoff_renewals += w->n_handoff_renewals;
+    t->late_acquires += w->n_late_acquires;
     t->cut_off += w->n_cut_off;
     t->dead += w->n_dead;
     t->probed += probe_is_done(w);
@@ -318,6 +326,10 @@ static void totals_print(const struct totals *t)
            "%llu runs ended by locking each name\n",
            (unsigned long long)t->tickets, (unsigned long long)t->cut_off,
            (unsigned long long)t->dead, (unsigned long long)t->probed);
+    printf("handoffs: %llu grants from a poll, %llu from a repeated acquire, %llu renewals of the "
+           "former, %llu late acquires after their release\n",
+           (unsigned long long)t->handoffs, (unsigned long long)t->confirmations,
+           (unsigned long long)t->handoff_renewals, (unsigned long long)t->late_acquires);
     printf("the client library: %llu answers, %llu grants, %llu reads, %llu asked to wait, %llu "
            "canceled, %llu out of time, %llu leases lost, %llu sessions lost, %llu resumed, %llu "
            "processes died\n",
@@ -375,6 +387,8 @@ static bool seed_run(struct arguments *a, uint64_t seed, struct world *w, struct
             printf(" --jobs");
         if (a->options.waits)
             printf(" --waits");
+        if (a->options.handoffs)
+            printf(" --handoffs");
         if (a->options.gates)
             printf(" --gates");
         if (a->options.locks_first)
@@ -415,6 +429,12 @@ int main(int argc, char **argv)
     }
     if (a.options.quotas && a.first != a.last && totals.quota_errors == 0) {
         printf("--quotas tested nothing: no quota refused a request\n");
+        failed = true;
+    }
+    if (a.options.handoffs && !failed && totals.seeds >= 10 &&
+        totals.handoffs < 10 * totals.seeds) {
+        printf("--handoffs tested too little: clients took fewer than 10 grants from polls per "
+               "seed\n");
         failed = true;
     }
     totals_print(&totals);

@@ -24,6 +24,7 @@ sim_exe = executable(
     'cable.c',
     'check.c',
     'client.c',
+    'client_handoff.c',
     'client_pool.c',
     'client_probe.c',
     'client_wait.c',
@@ -113,6 +114,7 @@ foreach name, args : {
   'sim-quick-unlink-beside-new-waiter': ['--seeds', '12700157-12700157', '--waits'],
   'sim-quick-bound-under-other-name': ['--seeds', '8000860-8000860', '--waits'],
   'sim-quick-quotas': ['--seeds', '1-4', '--quotas'],
+  'sim-quick-handoffs': ['--seeds', '1-3', '--handoffs'],
   'sim-quick-jobs': ['--seeds', '1-10', '--jobs'],
   'sim-quick-child-of-second-loss': ['--seeds', '76-76', '--jobs'],
   'sim-quick-failure-before-search': ['--seeds', '105-105', '--jobs'],
@@ -211,6 +213,7 @@ test(
   timeout: 180,
 )
 test('sim-waits', sim_exe, args: ['--seeds', '4-15', '--waits', '--gates'], suite: ['sim', 'slow'], timeout: 180)
+test('sim-handoffs', sim_exe, args: ['--seeds', '4-30', '--handoffs'], suite: ['sim', 'slow'], timeout: 180)
 test('sim-quotas', sim_exe, args: ['--seeds', '5-24', '--quotas'], suite: ['sim', 'slow'], timeout: 180)
 test('sim-jobs', sim_exe, args: ['--seeds', '11-60', '--jobs'], suite: ['sim', 'slow'], timeout: 180)
 test(

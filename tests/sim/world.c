@@ -306,6 +306,12 @@ static void world_clients(struct world *w)
         w->pace = 1;
         return;
     }
+    if (w->options.handoffs) { /* A client must poll several times within its wait lease's TTL. */
+        w->n_clients = (unsigned)world_between(w, 4, CLIENTS_FEW);
+        w->meddles = world_chance(w, 500);
+        w->pace = 1;
+        return;
+    }
     bool crowd = world_chance(w, 200) && !w->options.overlap;
     w->n_clients = (unsigned)(crowd ? world_between(w, 2 * CLIENTS_FEW, CLIENTS_MANY)
                                     : world_between(w, 4, CLIENTS_FEW));
@@ -374,6 +380,12 @@ static void world_dispatch(struct world *w, struct event *e)
         break;
     case EVENT_CLIENT_RETRY:
         client_retry(w, &w->clients[e->to], e);
+        break;
+    case EVENT_WAIT_READY:
+        handoff_on_event(w, &w->clients[e->to], e);
+        break;
+    case EVENT_POLL_REPLY:
+        handoff_on_poll_reply(w, &w->clients[e->to], e);
         break;
     case EVENT_FAULT:
         fault_next(w, e);
