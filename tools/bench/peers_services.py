@@ -14,7 +14,6 @@ import socket
 import subprocess
 import time
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any, Optional
 
 import slow_network
@@ -27,8 +26,6 @@ NODES = 3
 HOST = "127.0.0.1"
 NEWER_ETCD = "/usr/local/lib/holdfast-peers/usr/bin/etcd"  # Installed by tools/deps if Debian's is old.
 ZOOKEEPER_JAR = "/usr/share/java/zookeeper.jar"
-WARM_COMPILER_SHARE = 0.05  # The JIT compilers of a warm JVM use less than this share of its CPU time.
-WARM_UP_LIMIT_S = 90
 
 Endings = list[Callable[[], None]]  # To be called before the lib.Test finishes.
 
@@ -169,32 +166,6 @@ def zookeeper(t: Any, _way: str, at_end: Endings) -> Running:
             "java", "-Xmx1000m", "-cp", ZOOKEEPER_JAR, "-Dzookeeper.4lw.commands.whitelist=srvr,dump",
             "org.apache.zookeeper.server.quorum.QuorumPeerMain", config]))
     return with_leader(processes, [f"{HOST}:{port}" for port in clients], zookeeper_leads, at_end)
-
-
-def jvm_cpu_ns(pids: list[int]) -> tuple[int, int]:
-    """Return the CPU time of the JVMs' compiler threads, and that of all their threads."""
-    compilers = total = 0
-    for thread in (path for pid in pids for path in Path(f"/proc/{pid}/task").iterdir()):
-        with contextlib.suppress(OSError):  # The thread may have exited.
-            ns = int((thread / "schedstat").read_text().split()[0])
-            compilers += ns if "Compiler" in (thread / "comm").read_text() else 0
-            total += ns
-    return compilers, total
-
-
-def warm_up_jvms(running: Running, step: Callable[[], object]) -> None:
-    """Repeat `step`, a few seconds of load, until the servers' JIT compilers are nearly idle.
-
-    The rate does not show this point: it stays level for many seconds while the compilers work, and then doubles."""
-    deadline = time.monotonic() + WARM_UP_LIMIT_S
-    while True:
-        before = jvm_cpu_ns(running.pids())
-        step()
-        compilers, total = (now - then for now, then in zip(jvm_cpu_ns(running.pids()), before))
-        if compilers < WARM_COMPILER_SHARE * total:
-            return
-        lib.check(time.monotonic() < deadline,
-                  f"cannot warm up the JVMs: they still compile after {WARM_UP_LIMIT_S} s; measure on an idle host")
 
 
 def redis_answers(address: str) -> bool:

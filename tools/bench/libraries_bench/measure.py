@@ -8,8 +8,9 @@ from pathlib import Path
 from typing import NamedTuple, Optional
 
 import harness
+import jvm_warmup
 import slow_network
-from libraries_bench import rows, warmup
+from libraries_bench import rows
 from libraries_bench.rows import HANDOFFS, Load, Program
 from libraries_bench.testbed import Testbed
 from libraries_bench.worker import Sample
@@ -55,9 +56,9 @@ class Measurement:
         if load in self.warm:
             return
         worker, start = self.testbed.worker(load.program), time.monotonic()
-        amount = self.options.holds if load.workload in HANDOFFS else min(warmup.ROUND_S, self.options.max_warmup)
-        is_steady = warmup.until_steady(lambda: worker.run(load.workload, amount).rate,
-                                        self.testbed.jvms(load.program), self.options.max_warmup)
+        amount = self.options.holds if load.workload in HANDOFFS else min(jvm_warmup.ROUND_S, self.options.max_warmup)
+        is_steady = jvm_warmup.until_steady(lambda: worker.run(load.workload, amount).rate,
+                                            self.testbed.jvms(load.program), self.options.max_warmup)
         print(f"  {load}: {'steady' if is_steady else 'not steady'} after {time.monotonic() - start:.0f} s",
               file=sys.stderr, flush=True)
         self.warm.add(load)

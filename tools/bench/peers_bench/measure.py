@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, NamedTuple, Optional
 
 import harness
+import jvm_warmup
 import peers_services as services
 import silent_failure
 import slow_network
@@ -22,6 +23,7 @@ from peers_bench.table import FAILOVER, LEADER_ROWS, Figures, Rows, expected_fig
 import cluster as lib  # type: ignore[import]  # harness sets the import path.
 
 WAITING, GAP_CLIENTS = 16, 9
+WARM_UP_LIMIT_S = 120
 THREADS = ("--threads-of", "65534")  # Threads of an unprivileged user.
 SETTLE_S = 0.5  # Delay before measuring an idle service.
 GAP_TIMEOUT_MS = 300  # After this timeout a client tries the next server.
@@ -148,13 +150,14 @@ def busy_percent(seconds: float) -> float:
 
 def warm_up(load: Load) -> dict[str, Any]:
     """Run cycles for a second.  A JVM first runs every measured operation until it has compiled them."""
-    def every_operation() -> None:
-        load.run("cycle", CLIENTS, 2)
+    def every_operation() -> float:
         load.run("handoff", WAITING, 1)
         load.run("read", CLIENTS, 1)
+        return float(load.run("cycle", CLIENTS, 2)["cycles_per_s"])
 
     if load.side.jvm:
-        services.warm_up_jvms(load.running, every_operation)
+        lib.check(jvm_warmup.until_steady(every_operation, load.running.pids(), WARM_UP_LIMIT_S),
+                  f"cannot warm up the JVMs: they are not steady after {WARM_UP_LIMIT_S} s; measure on an idle host")
     return load.run("cycle", CLIENTS, 0.5)  # peers-load adds 0.25 s to this run and to the next.
 
 

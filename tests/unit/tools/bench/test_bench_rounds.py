@@ -3,7 +3,7 @@
 import unittest
 from collections.abc import Iterable
 
-from libraries_bench.warmup import Round, is_steady, until_steady
+from jvm_warmup import Round, is_steady, until_steady
 from libraries_bench.worker import count_handoffs
 
 
