@@ -1,5 +1,7 @@
 #include "fs/sys/exit_set.h"
 
+#include "raftstore/base/proc.h"
+
 #include <fcntl.h>
 #include <sys/epoll.h>
 #include <unistd.h>
@@ -8,7 +10,8 @@ bool exit_set_add(struct exit_set *s, struct exit_member *m)
 {
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = m};
     struct process_entry *entry;
-    if (s->n + PROCESS_CACHE_MAX >= process_descriptor_limit() / PROCESS_CACHE_DIVISOR ||
+    unsigned share = process_descriptor_limit() / PROCESS_CACHE_DIVISOR;
+    if (s->n + PROCESS_CACHE_MAX + PROC_STATUS_FILES_MAX >= share ||
         process_entry_get(s->processes, m->id, &entry) < 0)
         return false;
     /* A process watch closes the entry's descriptor at the exit, which would hide the event. */

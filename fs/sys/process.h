@@ -25,7 +25,8 @@
 
 #define LINEAGE_MAX 32u /* Maximum number of processes in a lineage. */
 
-/* Each cached process costs a descriptor, so the cache uses at most an eighth of the limit. */
+/* Each cached process costs a descriptor, so the cache uses at most an eighth of the limit.  The kept
+ * `status` files (raftstore/base/proc.h) get what it leaves of that eighth. */
 #define PROCESS_CACHE_MAX     256u
 #define PROCESS_CACHE_DIVISOR 8u
 
