@@ -1,8 +1,6 @@
 #include "fs/job/membership.h"
 
 #include "raftstore/base/buf.h"
-#include "raftstore/base/clock.h"
-#include "raftstore/base/proc.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -317,11 +315,4 @@ bool job_note_close(struct id_list *heirs, uint32_t tid, bool is_thorough)
     if (n > 0)
         pid_list_compact(heirs);
     return true;
-}
-
-uint64_t job_fork_stamp(void)
-{
-    uint64_t pid = proc_last_pid();
-    /* PIDs are reused, so the stamp also changes every second. */
-    return pid != 0 ? pid << 32 | clock_mono_ns(clock_system()) / NS_PER_S : 0;
 }

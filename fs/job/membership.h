@@ -83,7 +83,4 @@ void job_search_clear(struct job_search *s);
  * Return: true if `heirs` has changed. */
 bool job_note_close(struct id_list *heirs, uint32_t tid, bool is_thorough);
 
-/* Return a number that changes whenever a process is created, or 0 if the kernel does not tell. */
-uint64_t job_fork_stamp(void);
-
 #endif

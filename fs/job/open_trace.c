@@ -97,13 +97,18 @@ bool open_trace_has_closer(const struct open_trace *t, uint32_t pid)
     return t != NULL && contains(&t->closers, pid);
 }
 
+uint32_t open_trace_closer(const struct open_trace *t, uint32_t tid)
+{
+    bool is_opener = tid == t->opener || process_has_thread(t->opener, tid);
+    return is_opener ? t->opener : process_leader_of(tid);
+}
+
 bool open_trace_note_close(struct open_traces *all, uint64_t handle, uint32_t tid)
 {
     struct open_trace *t = tid != 0 ? open_trace_find(all, handle) : NULL;
     if (t == NULL)
         return false;
-    bool is_opener = tid == t->opener || process_has_thread(t->opener, tid);
-    uint32_t pid = is_opener ? t->opener : process_leader_of(tid);
+    uint32_t pid = open_trace_closer(t, tid);
     if (contains(&t->closers, pid))
         return false;
     bool is_full = t->closers.n >= CLOSERS_MAX;

@@ -38,6 +38,9 @@ void open_trace_remove(struct open_traces *all, uint64_t handle);
 /* Return: NULL if the handle has no trace.  `all` may be NULL. */
 struct open_trace *open_trace_find(const struct open_traces *all, uint64_t handle);
 
+/* Return the process of the closing thread `tid`, or 0.  A thread of the opener costs no read. */
+uint32_t open_trace_closer(const struct open_trace *t, uint32_t tid);
+
 /* Record a FLUSH by the thread `tid`.  Return: true if the handle's trace has changed or ended. */
 bool open_trace_note_close(struct open_traces *all, uint64_t handle, uint32_t tid);
 

@@ -10,6 +10,9 @@
 
 #define STATUS_BYTES 512 /* Enough for the lines of /proc/PID/status up to FDSize. */
 
+/* In the directory /proc, the position of a process exceeds its PID by at least this much. */
+#define FIRST_PID_OFFSET 256
+
 void id_list_add(struct id_list *l, uint32_t id)
 {
     ARRAY_RESERVE(l->ids, l->n, l->n_alloc);
@@ -50,6 +53,33 @@ int process_list_entries(uint32_t pid, const char *name, size_t n_max, struct id
 int process_list_all(struct id_list *out)
 {
     return process_list_entries(0, "..", SIZE_MAX, out);
+}
+
+int process_list_range(uint32_t after, uint32_t last, size_t n_max, struct id_list *out)
+{
+    /* readdir(3) would make the kernel look up a thousand processes beyond `last`. */
+    _Alignas(struct dirent64) char entries[1024];
+    if (after >= last)
+        return 0;
+    DIR *d = proc_open_directory(0, "..");
+    if (d == NULL)
+        return -errno;
+    ssize_t n = lseek(dirfd(d), (off_t)after + FIRST_PID_OFFSET, SEEK_SET);
+    for (uint32_t pid = 0; n > 0 && pid < last && n_max > 0;) {
+        n = getdents64(dirfd(d), entries, sizeof entries);
+        for (ssize_t at = 0; at < n && n_max > 0;) {
+            const struct dirent64 *e = (const void *)(entries + at);
+            pid = (uint32_t)strtoul(e->d_name, NULL, 10);
+            at += e->d_reclen;
+            if (pid > after && pid <= last) {
+                id_list_add(out, pid);
+                n_max--;
+            }
+        }
+    }
+    int status = n < 0 ? -errno : 0;
+    proc_close_directory(d);
+    return status;
 }
 
 size_t process_count_threads(uint32_t pid)

@@ -26,6 +26,10 @@ int process_list_entries(uint32_t pid, const char *name, size_t n_max, struct id
 /* Append all visible processes of the host.  Return: 0, or a negative errno. */
 int process_list_all(struct id_list *out);
 
+/* Append at most `n_max` visible processes with a PID above `after` and up to `last`, in ascending
+ * order.  Threads and exited processes cost no system call.  Return: 0, or a negative errno. */
+int process_list_range(uint32_t after, uint32_t last, size_t n_max, struct id_list *out);
+
 /* Return the parent of a process, or 0 if it is unknown. */
 uint32_t process_parent_of(uint32_t pid);
 

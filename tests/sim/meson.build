@@ -13,6 +13,7 @@ sim_exe = executable(
   fs_pure_sources,
   fs_logic_sources,
   files(
+    '../../fs/job/child_cache.c',
     '../../fs/job/membership.c',
     '../../fs/job/open_trace.c',
     '../../fs/supervisor/lost_signal.c',
