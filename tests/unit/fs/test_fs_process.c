@@ -185,6 +185,46 @@ static void test_status_of_another_process_does_not_replace_the_callers(void **s
     reap(c);
 }
 
+static void test_caller_is_identified_once_for_each_request(void **state)
+{
+    struct child c = spawn();
+    uint32_t tid = (uint32_t)c.pid;
+    struct lineage l, again;
+    (void)state;
+    proc_set_caller(tid);
+    assert_int_equal(process_identify(table, tid, &l), 0);
+    reap(c);
+    assert_true(process_equal(process_of_thread(table, tid), l.ids[0]));
+    assert_true(process_lineage(table, l.ids[0], &again));
+    assert_true(again.n == l.n && again.n_successors == l.n_successors);
+    assert_memory_equal(l.ids, again.ids, l.n * sizeof l.ids[0]);
+    assert_true(process_lineage(table, self(), &again));
+    assert_int_equal(again.ids[0].pid, getpid());
+    proc_set_caller(tid);
+    assert_int_equal(process_of_thread(table, tid).pid, 0);
+    assert_false(process_lineage(table, l.ids[0], &again));
+    proc_set_caller(0);
+}
+
+static void test_range_of_pids_has_exactly_its_processes(void **state)
+{
+    struct child c = spawn();
+    uint32_t pid = (uint32_t)c.pid;
+    struct id_list l = {0};
+    (void)state;
+    assert_int_equal(process_list_range(pid - 1, pid, SIZE_MAX, &l), 0);
+    assert_true(l.n == 1 && l.ids[0] == pid);
+    assert_int_equal(process_list_range(0, pid, 1, &l), 0);
+    assert_true(l.n == 2 && l.ids[1] == 1);
+    l.n = 0;
+    assert_int_equal(process_list_range(0, pid - 1, SIZE_MAX, &l), 0);
+    assert_int_equal(process_list_range(pid, INT32_MAX, SIZE_MAX, &l), 0);
+    assert_false(id_list_has(&l, pid));
+    assert_true(id_list_has(&l, (uint32_t)getpid()));
+    free(l.ids);
+    reap(c);
+}
+
 static void test_pending_signals_are_current_during_a_request(void **state)
 {
     uint32_t tid = (uint32_t)getpid();
@@ -615,6 +655,9 @@ int main(void)
                                         teardown),
         cmocka_unit_test(test_umask_is_read_once_for_each_request),
         cmocka_unit_test(test_status_of_another_process_does_not_replace_the_callers),
+        cmocka_unit_test_setup_teardown(test_caller_is_identified_once_for_each_request, setup,
+                                        teardown),
+        cmocka_unit_test(test_range_of_pids_has_exactly_its_processes),
         cmocka_unit_test(test_pending_signals_are_current_during_a_request),
         cmocka_unit_test(test_groups_are_complete_or_unknown),
         cmocka_unit_test_setup_teardown(test_process_outlives_its_main_thread, setup, teardown),
