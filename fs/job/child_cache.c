@@ -142,8 +142,8 @@ bool child_cache_list(
         return false;
     if (f->pid != pid)
         family_reset(f, pid);
-    /* A fork has its PID before /proc shows the child, so an earlier read may have missed a child with
-     * a lower PID.  A child that has inherited the file got its PID after the open. */
+    /* The kernel assigns a PID before /proc shows the process, so an earlier read may have missed a
+     * child.  The range therefore covers all PIDs since the open, whose processes can have the file. */
     uint32_t first = MIN(f->seen.last_pid, opened.last_pid);
     if (!is_listed(c, f) || !add_new(c, f, first, MIN(n_threads, JOB_FEW_THREADS)))
         list_threads(c, f);

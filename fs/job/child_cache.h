@@ -43,7 +43,8 @@ struct child_cache {
 /* Advance the cache to the present.  @last_pid: a fresh result of proc_last_pid(). */
 struct fork_mark child_cache_mark(struct child_cache *c, uint32_t last_pid);
 
-/* Return false if no process or thread has started between two marks. */
+/* Return false if two marks are from the same second, and no process or thread has started between
+ * them. */
 bool fork_mark_differs(struct fork_mark earlier, struct fork_mark later);
 
 /* Let the refresh prepare for a close by the process `pid`. */

@@ -1,7 +1,8 @@
 /* Tells which of many processes have exited, with one system call.
  *
  * Unlike the events of process_watch.h, the result is current at the time of the call.  Each member
- * costs a descriptor, out of the eighth of the limit that the process cache does not use up. */
+ * costs a descriptor, out of the eighth of the limit that the process cache and the kept `status`
+ * files do not use up. */
 #ifndef HOLDFAST_FS_SYS_EXIT_SET_H
 #define HOLDFAST_FS_SYS_EXIT_SET_H
 
