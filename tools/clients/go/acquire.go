@@ -197,18 +197,10 @@ func (l *lease) acquire(ctx context.Context, path string, body request, options 
 // have been granted. It ignores failures.
 func (l *lease) abandon(ctx context.Context, w *waiter) {
 	end := now() + cleanupTime
-	send := func(body request) (*response, error) {
-		return l.client.call(detached{ctx}, "/locks/release", &body, end, callOptions{kind: kindAbandon, endMax: forever})
-	}
 	_ = l.each(func(m *member) error {
 		body := m.hold
-		if w != nil { // Any of these requests can arrive first, and no grant may follow it.
-			body.WaitID, body.Ticket = w.lease.id, w.ticket
-		}
-		r, err := send(body)
-		if err == nil && r.lacksWaitLeases() {
-			_, err = send(m.hold)
-		}
+		w.identify(&body) // Any of these requests can arrive first, and no grant may follow it.
+		_, err := l.client.call(detached{ctx}, releasePath, &body, end, callOptions{kind: kindAbandon, endMax: forever})
 		return err
 	})
 }
@@ -247,14 +239,20 @@ func (l *lease) awaitGrant(ctx context.Context, path string, body request, optio
 	if options.Shared {
 		body.Mode = "shared"
 	}
+	validityMin := forever
+	if path == acquirePath && l.atLeast == 0 { // A poll delivers only one token, and need not cover a job's period.
+		validityMin = l.ttl - l.ttl/4
+	}
 	queue := false // The first request does not wait, because a free lock needs no wait lease.
 	for now() < end {
 		if !queue {
 			r, err = c.call(ctx, path, &body, end, callOptions{kind: kindAcquire, endMax: endMax})
 		} else if w, err = c.newWaiter(ctx, l.ttl); err == nil {
-			if r, err = w.wait(ctx, path, body, waitEnd, end); err == nil && r.lacksWaitLeases() {
+			if r, err = w.wait(ctx, path, body, waitEnd, end, validityMin); err == nil && r.lacksWaitLeases() {
 				plain := body // call sets the field Wait.
 				r, err = c.call(ctx, path, &plain, end, callOptions{waitEnd: waitEnd})
+			} else if w.granted {
+				l.openTicket = w
 			}
 		}
 		switch {

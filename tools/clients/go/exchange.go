@@ -96,6 +96,9 @@ func (conn *connection) roundTrip(ctx context.Context, path, authorization strin
 	_ = json.Unmarshal(content, r) // A proxy's error page is not JSON.
 	if path == pollPath {
 		_ = json.Unmarshal(content, &r.poll)
+		if json.Unmarshal([]byte(res.Header.Get("Holdfast-Grant")), &r.grant) != nil {
+			r.grant = grantFields{}
+		}
 	}
 	seconds, _ := strconv.ParseUint(res.Header.Get("Retry-After"), 10, 16)
 	r.retryAfter = time.Duration(seconds) * time.Second

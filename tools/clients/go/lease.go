@@ -48,6 +48,10 @@ type lease struct {
 	released atomic.Bool
 	inDoubt  atomic.Bool // Another process may have adopted the lock, so a release could take it away.
 
+	// The waiter whose grant a poll has delivered. Unless the release names its ticket, a late copy of
+	// the acquire can take the lock again.
+	openTicket *waiter
+
 	// A job has these. Before the time keepUntil, the lease is not released, and is renewed for earlyTTL.
 	atLeast, keepUntil, earlyTTL time.Duration
 
@@ -146,7 +150,8 @@ func (l *lease) releaseMembers(end time.Duration, result report, keep time.Durat
 	return l.each(func(m *member) error {
 		body := m.hold
 		body.report, body.Keep = result, keep.Seconds()
-		r, err := l.client.call(detached{l.ctx}, "/locks/release", &body, end, callOptions{kind: kindRelease})
+		l.openTicket.identify(&body)
+		r, err := l.client.call(detached{l.ctx}, releasePath, &body, end, callOptions{kind: kindRelease})
 		switch {
 		case err != nil:
 		// With Lost, no earlier attempt has released the lock. It may have expired during the retries.

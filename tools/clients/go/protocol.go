@@ -15,6 +15,7 @@ const (
 	acquirePath = "/locks/acquire"
 	anyPath     = "/locks/acquire-any"
 	pollPath    = "/locks/wait"
+	releasePath = "/locks/release"
 )
 
 type request struct {
@@ -68,6 +69,12 @@ type pollFields struct {
 	Cursor uint64
 }
 
+// grantFields is the Holdfast-Grant header of a poll.
+type grantFields struct {
+	Ticket, Token int64
+	ExpiresMs     int64 `json:"expires_from_request_ms"`
+}
+
 type response struct {
 	lockFields
 	Acquired              bool  `json:"lock_acquired"`
@@ -82,6 +89,7 @@ type response struct {
 	Waiters               int
 
 	poll             pollFields
+	grant            grantFields
 	status           int
 	events           io.ReadCloser // The body, if it is an event stream.
 	sent, retryAfter time.Duration
@@ -93,6 +101,18 @@ func (r *response) hasLease() bool {
 }
 
 func (r *response) renews(token int64) bool { return r.Renewed && r.hasLease() && r.Token == token }
+
+// grantFor returns a poll's grant for ticket as the response to an acquire that was sent when the
+// poll was, or nil if there is no such grant.
+func (r *response) grantFor(ticket int64) *response {
+	if r.grant.Ticket != ticket || r.grant.Token <= 0 || r.grant.ExpiresMs <= 0 {
+		return nil
+	}
+	return &response{
+		lockFields: lockFields{Token: r.grant.Token}, Acquired: true, ExpiresMs: r.grant.ExpiresMs,
+		status: r.status, sent: r.sent,
+	}
+}
 
 // lacksWaitLeases reports whether the gateway or the cluster is too old for a request with a WaitID.
 func (r *response) lacksWaitLeases() bool { return r.rejects("wait_id") }

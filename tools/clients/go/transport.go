@@ -135,6 +135,9 @@ func (c *Client) retry(
 			c.authorization.Store("")
 			refreshed = true
 			continue
+		case r.lacksWaitLeases() && path == releasePath && body.Ticket != 0:
+			body.WaitID, body.Ticket = "", 0
+			continue
 		case r.status == http.StatusBadRequest && body != nil && body.RequestID != "":
 			body.report = report{}
 			c.oldUntil.Store(int64(now() + time.Minute))

@@ -18,7 +18,8 @@ const (
 // The cluster keeps a waiter's place for as long as its wait lease is renewed. The waiters of a
 // client share one wait lease per TTL. One poll loop renews it at any gateway and receives the
 // tickets of the waiters that have left the queue. Such a waiter repeats its acquire, which confirms
-// the grant.
+// the grant. If the poll has delivered the grant itself, the waiter can start immediately, and its
+// first renewal is the confirmation.
 type waitLease struct {
 	client                 *Client
 	id                     string
@@ -41,11 +42,13 @@ type waiter struct {
 	ticket    int64
 	woken     chan wakeup
 	uncertain bool   // The cluster may still have this waiter, or a grant for it.
+	granted   bool   // wait has returned the grant from a poll.
 	release   func() // Set by abandon.
 }
 
 type wakeup struct {
-	ready bool // A poll has reported the ticket.
+	ready bool      // A poll has reported the ticket.
+	grant *response // From that poll, or nil.
 	err   error
 }
 
@@ -76,11 +79,21 @@ func (c *Client) newWaiter(ctx context.Context, lockTTL time.Duration) (*waiter,
 	return w, nil
 }
 
-// wait queues an acquire until waitEnd, and returns its final response.
-func (w *waiter) wait(ctx context.Context, path string, body request, waitEnd, end time.Duration) (*response, error) {
+// identify adds the ticket to a request, unless w is nil.
+func (w *waiter) identify(body *request) {
+	if w != nil {
+		body.WaitID, body.Ticket = w.lease.id, w.ticket
+	}
+}
+
+// wait queues an acquire until waitEnd, and returns its final response or the grant from a poll. If
+// that grant has less than validityMin left, wait repeats the acquire.
+func (w *waiter) wait(
+	ctx context.Context, path string, body request, waitEnd, end, validityMin time.Duration,
+) (*response, error) {
 	defer w.remove()
 	l := w.lease
-	body.WaitID, body.Ticket = l.id, w.ticket
+	w.identify(&body)
 	options := callOptions{kind: kindAcquire, attempt: l.attempt, endMax: waitEnd + l.client.timeout}
 	for queued, retried := false, false; ; queued = true {
 		if body.WaitTTL = l.ttl.Seconds(); now() >= waitEnd {
@@ -98,6 +111,12 @@ func (w *waiter) wait(ctx context.Context, path string, body request, waitEnd, e
 		cause := w.sleep(ctx, r.Generation, waitEnd)
 		if cause.err != nil {
 			return nil, cause.err
+		}
+		// A ticket that was sent twice may have been queued twice, so a poll can deliver a grant that has ended.
+		sentOnce := !queued && !retried
+		if sentOnce && cause.grant != nil && cause.grant.expiry()-now() >= validityMin && ctx.Err() == nil {
+			w.granted = true
+			return cause.grant, nil
 		}
 		if options.kind = kindAcquire; cause.ready {
 			options.kind = kindConfirm
@@ -216,7 +235,7 @@ func (l *waitLease) deliver(r *response) bool {
 	defer l.client.waitMu.Unlock()
 	for _, ticket := range r.poll.Ready {
 		if w := l.waiters[ticket]; w != nil {
-			w.wake(wakeup{ready: true})
+			w.wake(wakeup{ready: true, grant: r.grantFor(ticket)})
 		} else if w = l.abandoned[ticket%abandonedMax]; w != nil && w.ticket == ticket {
 			delete(l.abandoned, ticket%abandonedMax)
 			go w.release()

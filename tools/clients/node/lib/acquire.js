@@ -24,12 +24,9 @@ const LATE_CLEANUP = 0.25; // Time for the release after that request, which the
  */
 function abandon(gateways, names, owner_id, waiter) {
   const end = now() + CLEANUP;
-  /** @param {import("./gateways").Fields} body */
-  const send = (body) =>
-    gateways.request("cannot release", "/locks/release", body, end, undefined, { kind: "abandon" });
-  return Promise.allSettled(names.map(async (lock_id) => {
-    const hold = { lock_id, owner_id };
-    if (!waiter || lacksWaitLeases(await send({ ...hold, ...waiter.fields }))) await send(hold);
+  return Promise.allSettled(names.map((lock_id) => {
+    const body = { lock_id, owner_id, ...(waiter && waiter.fields) };
+    return gateways.request("cannot release", "/locks/release", body, end, undefined, { kind: "abandon" });
   }));
 }
 
@@ -73,15 +70,19 @@ async function acquire(gateways, target, options) {
   if (atLeast) Object.assign(request, { ttl: Math.max(atLeast, ttl), job: "scheduled" });
   const waitEnd = now() + wait, endMax = waitEnd + gateways.timeout;
   const end = wait ? Math.min(waitEnd + OVERTIME, endMax) : endMax;
+  // A poll delivers only one token, and its grant need not cover a job's period.
+  const validityMin = "lock_id" in target && !atLeast ? ttl * 3 / 4 : Infinity;
   /** @type {Waiter | undefined} */
   let waiter;
+  let openTicket;
   try {
     // The first request does not wait, because a free lock needs no wait lease.
     for (let queue = false, confirm = false; now() < end; ) {
       let reply;
       if (queue) {
         waiter = new Waiter(gateways, ttl);
-        reply = await waiter.wait(failed, path, request, waitEnd, end, signal);
+        reply = await waiter.wait(failed, path, request, waitEnd, end, validityMin, signal);
+        if (reply === waiter.grant) openTicket = waiter.fields;
         if (lacksWaitLeases(reply)) reply = await gateways.request(failed, path, request, end, signal, { waitEnd });
       } else {
         const kind = confirm ? "confirm" : "acquire";
@@ -91,7 +92,8 @@ async function acquire(gateways, target, options) {
       const holds = holdsOf(reply.body, names, count, owner_id);
       if (expiry !== undefined && holds) {
         const canShorten = Boolean(request.job);
-        if (expiry - now() >= Number(request.ttl) / 2) return { holds, ttl, expiry, atMost, atLeast, canShorten };
+        const grant = { holds, ttl, expiry, atMost, atLeast, canShorten, openTicket };
+        if (expiry - now() >= Number(request.ttl) / 2) return grant;
         queue = false; // A long wait or a slow response used up the lease.  Acquiring again renews it.
         confirm = true;
       } else if (request.job && rejects(reply, "job")) { // The gateway or the cluster is older than 0.6.

@@ -141,6 +141,10 @@ class Gateways {
           refreshed = true;
           continue;
         }
+        if (lacksWaitLeases(reply) && path === "/locks/release" && body && body.ticket) {
+          body = { ...body, wait_id: undefined, ticket: undefined };
+          continue;
+        }
         if (reply.status === 400 && body && body.request_id) {
           body = { ...body, request_id: undefined, outcome: undefined, run_time: undefined };
           this.oldUntil = now() + 60;

@@ -20,6 +20,7 @@ const { Name } = require("./names");
  * @property {number} retryAfter
  * @property {number} sent A time before the gateway received the request.
  * @property {boolean} retried An earlier attempt may have taken effect.
+ * @property {Record<string, unknown>} [grant] The Holdfast-Grant header of a poll.
  * @property {http.IncomingMessage} [events] An event stream, which the caller must destroy.
  */
 
@@ -218,6 +219,8 @@ class Exchange {
       reply.events = response;
       return finish();
     }
+    const grant = response.headers["holdfast-grant"];
+    if (grant) reply.grant = parseBody(String(grant));
     let text = "";
     response.on("data", (chunk) => (text += chunk)).on("end", () => {
       reply.body = parseBody(text);

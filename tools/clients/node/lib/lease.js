@@ -18,6 +18,8 @@ const { CLEANUP, detailOf, rejects } = require("./gateways");
  * @property {boolean} [defersResult] runOnce() reports the result, even if the work releases the lock earlier.
  * @property {boolean} [canShorten] The cluster can shorten the lease when the job has finished.
  * @property {string} [adopter] Set if the cluster may have recorded this process as the lease's only adopter.
+ * @property {Fields} [openTicket] The ticket of a grant that a poll has delivered.  Unless the release names it, a late
+ *   copy of the acquire can take the lock again.
  */
 /** @typedef {LockLostError | "released" | "detached"} Outcome */
 
@@ -66,7 +68,8 @@ async function dispose(release) {
 /** One or more locks that are renewed, lost and released together. */
 class Lease {
   /** @param {Gateways} gateways @param {Grant} grant */
-  constructor(gateways, { holds, ttl, expiry, atMost = Infinity, atLeast, defersResult, canShorten, adopter }) {
+  constructor(gateways, grant) {
+    const { holds, ttl, expiry, atMost = Infinity, atLeast, defersResult, canShorten, adopter, openTicket } = grant;
     this.owner = holds[0].owner_id;
     // These are not enumerable: logging a lock must not print credentials, and JSON.stringify() fails on a timer.
     for (const key of ["_gateways", "_timer"]) Object.defineProperty(this, key, { writable: true });
@@ -75,6 +78,7 @@ class Lease {
     this._label = quote(holds.map((hold) => hold.lock_id));
     this._ttl = ttl;
     this._adopter = adopter || undefined;
+    this._openTicket = openTicket;
     this._mayRelease = true;
     this._releaseFinishesJob = Boolean(atLeast) && !defersResult;
     this._failed = false;
@@ -237,7 +241,7 @@ class Lease {
     const request_id = prefix + (this._adopter || this.owner).slice(-16), isOld = now() < this._gateways.oldUntil;
     return finishAll(this._holds.map(async (hold, index) => {
       const failed = `cannot release "${hold.lock_id}"`;
-      const body = isOld ? { keep, ...hold } : { keep, ...hold, request_id, ...result };
+      const body = { keep, ...hold, ...this._openTicket, ...(isOld ? {} : { request_id, ...result }) };
       const reply = await this._gateways.request(failed, "/locks/release", body, end, undefined, { kind: "release" });
       if (reply.body.released === true) return;
       if (reply.body.type !== "urn:holdfast:problem:not-held") {

@@ -2,18 +2,32 @@
 //
 // The cluster keeps a waiter's place for as long as its wait lease is renewed.  The waiters of a client share one wait
 // lease per TTL.  One poll loop renews it at any gateway and receives the tickets of the waiters that have left the
-// queue.  Such a waiter repeats its acquire, which confirms the grant.
+// queue.  Such a waiter repeats its acquire, which confirms the grant.  If the poll has delivered the grant itself, the
+// waiter can start immediately, and its first renewal is the confirmation.
 "use strict";
 
 const { randomUUID } = require("node:crypto");
 const { Wakeup, now, sleep } = require("./clock");
 const { HoldfastError, messageOf } = require("./errors");
 const { detailOf } = require("./gateways");
+const { expiryOf } = require("./lease");
 
 /** @typedef {import("./gateways").Gateways} Gateways */
+/** @typedef {import("./gateways").Reply} Reply */
 
 const TTL_MAX = 30;
 const ABANDONED_MAX = 4096;
+
+/**
+ * Returns the poll's grant for `ticket` as the response to an acquire that was sent when the poll was.
+ * @param {Reply} poll @param {number} ticket @returns {Reply | undefined}
+ */
+function grantOf(poll, ticket) {
+  if (!poll.grant || poll.grant.ticket !== ticket) return undefined;
+  const { token, expires_from_request_ms } = poll.grant;
+  const valid = [token, expires_from_request_ms].every((value) => Number.isSafeInteger(value) && Number(value) > 0);
+  return valid ? { ...poll, body: { lock_acquired: true, token, expires_from_request_ms } } : undefined;
+}
 
 /** A wait lease and its poll loop. */
 class WaitLease {
@@ -71,7 +85,7 @@ class WaitLease {
         }
         body.cursor = Number(cursor);
         misses = 0;
-        for (const ticket of ready) this.deliver(ticket);
+        for (const ticket of ready) this.deliver(ticket, reply);
         if (!generation) break;
         this.wakeExcept(generation);
         if (ready.length >= this.waiters.size && [...this.waiters.values()].every((waiter) => waiter.ready)) {
@@ -87,11 +101,12 @@ class WaitLease {
     this.wakeExcept(null, failure);
   }
 
-  /** @param {number} ticket */
-  deliver(ticket) {
+  /** @param {number} ticket @param {Reply} poll */
+  deliver(ticket, poll) {
     const waiter = this.waiters.get(ticket), entry = this.abandoned.get(ticket % ABANDONED_MAX);
     if (waiter) {
       waiter.ready = true;
+      waiter.grant = grantOf(poll, ticket);
       waiter.woken.set();
     } else if (entry && entry.ticket === ticket) {
       this.abandoned.delete(ticket % ABANDONED_MAX);
@@ -122,17 +137,21 @@ class Waiter {
     this.fields = { wait_id: this.lease.id, ticket: ++this.lease.lastTicket };
     this.ready = false; // A poll has reported the ticket since the latest acquire started.
     this.uncertain = true; // The cluster may still have this waiter, or a grant for it.
+    /** @type {Reply | undefined} From the poll that has reported the ticket. */
+    this.grant = undefined;
     this.woken = new Wakeup();
     /** @type {unknown} */
     this.error = undefined;
   }
 
   /**
-   * Queues an acquire until `waitEnd`, and returns its final response.
+   * Queues an acquire until `waitEnd`, and returns its final response or the grant from a poll.
    * @param {string} failed @param {string} path @param {import("./gateways").Fields} request
-   * @param {number} waitEnd @param {number} end @param {AbortSignal} [signal]
+   * @param {number} waitEnd @param {number} end
+   * @param {number} validityMin The time that a grant from a poll must have left.  With less, the acquire is repeated.
+   * @param {AbortSignal} [signal]
    */
-  async wait(failed, path, request, waitEnd, end, signal) {
+  async wait(failed, path, request, waitEnd, end, validityMin, signal) {
     const { lease, fields } = this, { gateways, attempt } = lease, endMax = waitEnd + gateways.timeout;
     lease.waiters.set(fields.ticket, this);
     try {
@@ -151,6 +170,10 @@ class Waiter {
         await lease.sleep(this, String(reply.body.generation), waitEnd, signal);
         const cause = this.error;
         if (cause) throw new HoldfastError(`${failed}: ${messageOf(cause)}`, Object(cause).status, { cause });
+        if (signal) signal.throwIfAborted();
+        // A ticket that was sent twice may have been queued twice, so a poll can deliver a grant that has ended.
+        const grant = queued || retried ? undefined : this.grant;
+        if (grant && Number(expiryOf(grant, "lock_acquired")) - now() >= validityMin) return grant;
       }
     } finally {
       lease.waiters.delete(fields.ticket);

@@ -14,7 +14,8 @@ BODY_MAX = 32 << 20
 _HEAD_MAX = 64 << 10
 _HEAD_END, _LINE_END = re.compile(rb"\n\r?\n"), re.compile(rb"\r?\n")
 _STATUS = re.compile(r"http/1\.([01]) (\d{3})\b")
-_HEADER = re.compile(r"\n(connection|content-length|content-type|retry-after|transfer-encoding):[ \t]*(.*\S)")
+_HEADER = re.compile(r"\n(connection|content-length|content-type|holdfast-grant|retry-after|transfer-encoding):"
+                     r"[ \t]*(.*\S)")
 _TRACE = re.compile(rb"\ntraceparent:.*")
 _CHUNK = re.compile(rb"([0-9a-fA-F]+)\s*(;.*)?")
 _INVALID = "invalid HTTP response"

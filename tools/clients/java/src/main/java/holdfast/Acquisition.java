@@ -33,6 +33,7 @@ final class Acquisition {
     private final long end;
     private long earlyTtl;
     private WaitLease.Waiter waiter;
+    private WaitLease.Waiter openTicket; // See Hold.openTicket.
     private boolean uncertain; // The cluster may have a waiter or a grant for this owner.
     private boolean unanswered; // A request may still reach the cluster.
 
@@ -59,7 +60,7 @@ final class Acquisition {
             Response grant = awaitGrant();
             checkInterrupt();
             registry.checkOpen(action);
-            return new Hold(registry, owner, tokens(grant), options, earlyTtl, null).start(grant);
+            return new Hold(registry, owner, tokens(grant), options, earlyTtl, null, openTicket).start(grant);
         } catch (InterruptedException | RuntimeException | Error e) {
             if (uncertain || unanswered) {
                 cleanUp();
@@ -140,20 +141,32 @@ final class Acquisition {
         Response response;
         try {
             Lane lane = Lane.ACQUIRE;
-            while (true) {
+            for (boolean repeated = false; ; repeated = true) {
                 body.putSeconds("wait_ttl", now() < waitEnd ? lease.ttl : 0); // Without it, the waiter leaves.
                 response = send(call(lane).firstTimeout(lease.attempt), body);
                 if (response.status != 409 || !response.flag("queued")) {
                     break;
                 }
                 uncertain = true;
-                lane = waiter.sleep(action, response.text("generation"), waitEnd) ? Lane.CONFIRM : Lane.ACQUIRE;
+                WaitLease.Wakeup wakeup = waiter.sleep(action, response.text("generation"), waitEnd);
+                // A ticket that was sent twice may have been queued twice, so the poll's grant may have ended.
+                if (!repeated && !response.retried && isSufficient(wakeup.grant())) {
+                    openTicket = waiter;
+                    return wakeup.grant();
+                }
+                lane = wakeup.ready() ? Lane.CONFIRM : Lane.ACQUIRE;
             }
         } finally {
             waiter.remove();
         }
         uncertain &= response.status != 409;
         return response.rejects("wait_id") ? send(call(Lane.UNLIMITED).waitUntil(waitEnd), plain.copy()) : response;
+    }
+
+    /** A poll delivers only one token, and its grant need not cover a job's period. */
+    private boolean isSufficient(Response grant) {
+        return grant != null && path.equals(ONE) && options.atLeast == 0
+            && grant.expiry() - now() >= options.ttl - options.ttl / 4;
     }
 
     private Map<String, Long> tokens(Response grant) {
@@ -207,10 +220,7 @@ final class Acquisition {
                 Call call = new Call(transport, action, Lane.ABANDON, deadline).extendUntil(deadline + 60 * SECOND);
                 Fields body = new Fields().put("lock_id", name).put("owner_id", owner);
                 // Any of these requests can arrive first, and no grant may follow it, so each names the waiter.
-                if (waiter == null
-                        || call.sendUninterruptibly(Release.PATH, waiter.identify(body)).rejects("wait_id")) {
-                    call.sendUninterruptibly(Release.PATH, body);
-                }
+                call.sendUninterruptibly(Release.PATH, waiter == null ? body : waiter.identify(body));
             });
         } catch (HoldfastException | IllegalStateException e) {
             // After any other failure, a grant expires within its TTL, and the caller needs the original exception.

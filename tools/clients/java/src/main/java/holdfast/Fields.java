@@ -54,6 +54,10 @@ class Fields {
         return this;
     }
 
+    final void set(String flag) {
+        object.addProperty(flag, true);
+    }
+
     Fields putSeconds(String name, long nanos) {
         return put(name, (double) nanos / SECOND);
     }

@@ -65,7 +65,7 @@ final class Handover {
                 } else if (!response.renews(token)) {
                     throw response.error(action);
                 } else if (response.expiry() - now() >= options.ttl / 2) {
-                    return new Hold(registry, owner, Map.of(name, token), options, options.ttl, adopter)
+                    return new Hold(registry, owner, Map.of(name, token), options, options.ttl, adopter, null)
                         .start(response);
                 }
             }

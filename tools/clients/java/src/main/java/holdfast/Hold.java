@@ -27,6 +27,9 @@ final class Hold {
     final Transport transport;
     final String owner;
     final String adopter; // Set if the cluster may have recorded this process as the only adopter.
+    // The waiter whose grant a poll has delivered, or null. Unless the release names its ticket, a late copy of the
+    // acquire can take the lock again.
+    final WaitLease.Waiter openTicket;
     final Map<String, Long> tokens;
     final List<String> names;
     final LockOptions options;
@@ -53,13 +56,14 @@ final class Hold {
     private Future<?> timer;
 
     Hold(Registry registry, String owner, Map<String, Long> tokens, LockOptions options, long earlyTtl,
-         String adopter) {
+         String adopter, WaitLease.Waiter openTicket) {
         this.registry = registry;
         this.owner = owner;
         this.tokens = Collections.unmodifiableMap(tokens);
         this.options = options;
         this.earlyTtl = earlyTtl;
         this.adopter = adopter;
+        this.openTicket = openTicket;
         transport = registry.transport;
         names = List.copyOf(tokens.keySet());
         keepUntil = options.atLeast > 0 ? started + options.atLeast : 0;

@@ -110,6 +110,9 @@ final class Release {
         long time = now();
         transport.workers.each(Lane.RELEASE, hold.names, name -> {
             Fields body = hold.identify(name).putSeconds("keep", keep);
+            if (hold.openTicket != null) {
+                body = hold.openTicket.identify(body);
+            }
             if (time >= transport.oldUntil) {
                 body.put("request_id", id).put("outcome", outcome)
                     .putSeconds("run_time", outcome == null ? 0 : time - hold.started);

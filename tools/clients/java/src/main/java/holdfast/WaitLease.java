@@ -20,7 +20,8 @@ import java.util.concurrent.TimeUnit;
  *
  * <p>The cluster keeps a waiter's place for as long as its wait lease is renewed. The waiters of a client share one
  * wait lease per TTL. One poll loop renews it and receives the tickets of the waiters that have left the queue. Such a
- * waiter repeats its acquire, which confirms the grant.
+ * waiter repeats its acquire, which confirms the grant. If the poll has delivered the grant itself, the waiter can
+ * start immediately, and its first renewal is the confirmation.
  */
 final class WaitLease {
     static final String PATH = "/locks/wait";
@@ -62,7 +63,7 @@ final class WaitLease {
     synchronized void wakeOthers(String current, Response rejection) {
         for (String generation : List.copyOf(sleeping.keySet())) {
             if (!generation.equals(current)) {
-                sleeping.get(generation).forEach(waiter -> waiter.wakeups.offer(new Wakeup(false, rejection)));
+                sleeping.get(generation).forEach(waiter -> waiter.wakeups.offer(new Wakeup(false, null, rejection)));
                 sleeping.remove(generation); // This comes last, so that a retry after an error finds the waiters.
             }
         }
@@ -124,7 +125,7 @@ final class WaitLease {
         for (JsonElement element : response.array("ready")) {
             long ticket = element.getAsLong();
             if (waiters.containsKey(ticket)) {
-                waiters.get(ticket).wakeups.offer(new Wakeup(true, null));
+                waiters.get(ticket).wakeups.offer(new Wakeup(true, response.grantFor(ticket), null));
             } else if (abandoned.containsKey(ticket)) {
                 transport.workers.after(0, Lane.ABANDON, abandoned.get(ticket));
                 abandoned.remove(ticket);
@@ -134,7 +135,8 @@ final class WaitLease {
         return !waiters.isEmpty() && !response.text("generation").isEmpty();
     }
 
-    private record Wakeup(boolean ready, Response rejection) { }
+    /** {@code ready} means that a poll has reported the ticket. {@code grant} is from that poll, or null. */
+    record Wakeup(boolean ready, Response grant, Response rejection) { }
 
     /** One place in a queue. */
     final class Waiter {
@@ -150,8 +152,8 @@ final class WaitLease {
             return body.copy().put("wait_id", id).put("ticket", ticket);
         }
 
-        /** Blocks until the acquire must be repeated, and returns whether a poll has reported the ticket. */
-        boolean sleep(String action, String generation, long end) throws InterruptedException {
+        /** Blocks until a poll reports the ticket, or the acquire must be repeated for another reason. */
+        Wakeup sleep(String action, String generation, long end) throws InterruptedException {
             Set<Waiter> group;
             synchronized (WaitLease.this) {
                 transport.checkOpen(action);
@@ -167,7 +169,7 @@ final class WaitLease {
                 if (wakeup != null && wakeup.rejection != null) {
                     throw wakeup.rejection.error(action);
                 }
-                return wakeup != null && wakeup.ready;
+                return wakeup != null ? wakeup : new Wakeup(false, null, null);
             } finally {
                 synchronized (WaitLease.this) {
                     group.remove(this);
