@@ -66,7 +66,7 @@ def place_is_kept_with_frozen_gateway(t):
 
 
 def place_is_kept_with_frozen_gateway_behind_balancer(t):
-    """Every other poll, and the first confirmation, gets no response."""
+    """Every other poll, and every other repeated acquire, gets no response."""
     def balance(operation, n, forward):
         stalls = frozen.is_set() and operation in turns and next(turns[operation])
         return time.sleep(LIMIT_S) if stalls else forward()

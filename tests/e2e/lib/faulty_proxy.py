@@ -5,6 +5,14 @@ import socketserver
 import threading
 
 
+class Document(dict):
+    """The body of a gateway's response.  The proxy also passes on `grant`, the Holdfast-Grant header of a poll."""
+
+    def __init__(self, response):
+        super().__init__(response.json)
+        self.grant = response.headers.get("holdfast-grant")
+
+
 class FaultyProxy(socketserver.ThreadingTCPServer):
     """`fault(operation, n, forward)` handles the nth POST of an operation, counting from 1.  forward() returns the
     gateway's (status, document).  The fault returns such a pair, or None to disconnect without a response."""
@@ -38,7 +46,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         def forward():
             response = proxy.gateway.post(operation, body, headers=headers)
             proxy.statuses.append((operation, response.status))
-            return response.status, response.json
+            return response.status, Document(response)
 
         result = proxy.fault(operation, len(proxy.bodies(operation)), forward)
         if result is None:
@@ -53,6 +61,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         data = json.dumps(document).encode()
         self.send_response(status)
         self.send_header("Content-Length", str(len(data)))
+        if isinstance(document, Document) and document.grant:
+            self.send_header("Holdfast-Grant", document.grant)
         if status == 307:
             self.send_header("Location", f"http://127.0.0.1:{self.server.gateway.port}{self.path}")
         self.end_headers()
