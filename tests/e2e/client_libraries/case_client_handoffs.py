@@ -109,7 +109,7 @@ def pool_is_confirmed(t: Trial) -> None:
 
 def check_header_is_ignored(t: Trial, rewrite) -> None:
     def on_grant(handoff: Handoff) -> bool:
-        handoff.response.grant = rewrite(handoff.grant)
+        handoff.response.grant = rewrite(handoff.grant) if handoff.grant else None
         return True
 
     check_confirmed(Handoff(t, on_grant))

@@ -50,13 +50,15 @@ class Handoff:
                 self.queued.append(body)
         elif operation == "wait" and n == self.polls + 1:
             return self.grant_during(body)
+        elif operation == "wait" and n > self.polls:  # After a timeout, the next poll must not take the grant away.
+            self.responded.wait(LIMIT_S)
         return self.fault(operation, body, forward)
 
     def grant_during(self, poll: dict[str, Any]) -> Reply:
         gateway = self.t.gateway
         with gateway.socket() as connection:
             connection.sendall(request("POST", "/locks/wait", {**poll, "wait": TTL}))
-            gateway.wait_input_read()
+            self.t.show()  # During this round trip to the cluster, the gateway reads the poll.
             self.is_granted = True
             for name in self.names:
                 gateway.release(name, "rival")
@@ -81,14 +83,14 @@ class Handoff:
 def hand_off_in_one_commit(t: Trial, **options: Any) -> Handoff:
     """Return a handoff whose driver holds the lock without a confirmation.
 
-    A client must confirm after a timeout, so a handoff during which the host has stalled is set up again."""
+    A client must confirm after a timeout or a poll without the grant, so such a handoff is set up again."""
     for _ in range(10):
         handoff = Handoff(t, **options)
         handoff.driver.held()
         if not handoff.is_confirmed():
             equal(handoff.driver.token, handoff.grant["token"], "the token")
             return handoff
-        check(len(handoff.queued) > 1 or handoff.times[-1] - handoff.times[0] > ATTEMPT_S / 2,
-              f"the client repeated its acquire after a poll with the grant {handoff.grant}")
+        had_timeout = len(handoff.queued) > 1 or handoff.times[-1] - handoff.times[0] > ATTEMPT_S / 2
+        check(had_timeout or not handoff.grant, f"the client repeated its acquire despite the grant {handoff.grant}")
         handoff.driver.release()
     raise Failed("the client repeated its acquire in ten handoffs")
