@@ -25,6 +25,24 @@ static void test_event_has_the_deadline_of_the_lease(void **state)
            POLL, {"@100 s1 release a by=h", GRANTED " a#2 d400"});
 }
 
+#define QUEUE(owner, ticket)                                                                       \
+    {"s1 acquire a by=http/" owner " X no_less wait_id=w ticket=" ticket                           \
+     " wait_ttl=1000 ttl=5000",                                                                    \
+     "waiting s3 | queued a http/" owner " X"}
+
+static void test_second_unacknowledged_grant_is_reported_without_a_cursor(void **state)
+{
+    (void)state;
+    SCRIPT(
+        SETUP("10"), WAITER, QUEUE("p", "8"), QUEUE("q", "9"),
+        {"@100 s1 release a by=h", "ok | ended a h X#1 released; granted a http/o X#2 s3/7; "
+                                   "ready s1 ticket=7 cursor=4 a#2 d1000; wanted a http/o X#2"},
+        {"s1 release a by=http/o", "ok | ended a http/o X#2 released; granted a http/p X#3 s3/8; "
+                                   "ready s1 ticket=8 cursor=0 a#3 d1000; wanted a http/p X#3"},
+        {"s1 release a by=http/p", "ok | ended a http/p X#3 released; granted a http/q X#4 s3/9"},
+        {"s1 wait wait_id=w", "ok s3 ticket=7 ticket=8 ticket=9 cursor=6"});
+}
+
 static void test_level_9_reports_no_grant_and_lets_a_mount_shorten_it(void **state)
 {
     (void)state;
@@ -166,6 +184,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_event_has_the_deadline_of_the_lease),
+        cmocka_unit_test(test_second_unacknowledged_grant_is_reported_without_a_cursor),
         cmocka_unit_test(test_level_9_reports_no_grant_and_lets_a_mount_shorten_it),
         cmocka_unit_test(test_other_owners_get_no_grant_and_can_shorten_their_leases),
         cmocka_unit_test(test_sets_and_pools_get_no_grant),
