@@ -29,11 +29,15 @@ def leak_commands(user, words_of, first_line):
     def is_refused():
         return "per-user quota" in user.start_holdfast("ls", user.directory, timeout="300ms").communicate()[1]
 
-    commands = [user.start_holdfast(*words_of(number), stderr=subprocess.STDOUT)
-                for number in range(DESCRIPTORS // 8 - 1)]
-    for command in commands:
-        line = command.stdout.readline()
-        check(first_line in line, f"the first line of a leaked command: {line}")
+    commands = []
+    while room := DESCRIPTORS // 8 - 1 - len(commands):
+        # Until a slow node responds, a starting command also connects to the other two.
+        batch = [user.start_holdfast(*words_of(len(commands) + number), stderr=subprocess.STDOUT)
+                 for number in range(max(1, room // 3))]
+        for command in batch:
+            line = command.stdout.readline()
+            check(first_line in line, f"the first line of a leaked command: {line}")
+        commands += batch
     wait_for("a refusal that names the quota", 60, is_refused)
     yield len(commands)
 
