@@ -1,6 +1,7 @@
 """Packages of npm that a test needs, from whatever registry npm is configured to use: just those that a
 package-lock.json names, with every package's checksum, and without running any package's scripts."""
 import fcntl
+import filecmp
 import os
 import shutil
 import subprocess
@@ -9,6 +10,12 @@ from cluster import Failed, Missing
 from download import online
 
 E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..")
+
+
+def copy_if_changed(source: str, target: str) -> None:
+    """Leave an identical file alone, because a concurrent test may be reading it."""
+    if not os.path.exists(target) or not filecmp.cmp(source, target, shallow=False):
+        shutil.copy2(source, target)
 
 
 def install(test, name):
@@ -32,5 +39,5 @@ def install(test, name):
                 raise Failed(f"npm ci: {npm.stdout[-500:]}{npm.stderr[-1500:]}")
             with open(done, "wb") as f:
                 f.write(wanted)
-        shutil.copytree(source, directory, dirs_exist_ok=True)  # Our own files as they are now.
+        shutil.copytree(source, directory, dirs_exist_ok=True, copy_function=copy_if_changed)
     return directory
