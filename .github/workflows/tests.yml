@@ -10,7 +10,7 @@ on:
   workflow_call:
     inputs:
       suite:
-        description: A tier or suite of tests/run to run instead of .ci/run
+        description: The arguments of tests/run, such as a tier or suite, to run instead of .ci/run
         type: string
         default: ''
 

@@ -19,7 +19,7 @@ import programs
 from cluster import PROGRAMS
 from released import RELEASES
 from runner.end_to_end import is_sanitized
-from runner.job import SKIPPED, TESTS, Job, declared_seconds, isolated, python
+from runner.job import SKIPPED, TESTS, Job, declared_seconds, declares_quiet, isolated, python
 from selection import EXCLUDED, MIXED, REAL_TIME, SHORT
 
 HERE = TESTS / "released"
@@ -104,6 +104,13 @@ def link(target: Path, name: Path) -> None:
     temporary.replace(name)  # Atomic, because another run may be using the link.
 
 
+@functools.cache
+def quiet_tests() -> set[str]:
+    """Return the current tests that run in the quiet lane.  Their released versions check the same margins."""
+    return {path.stem.removeprefix("case_") for pattern in ("**/case_*.py", "fs/fs_*.py")
+            for path in (TESTS / "e2e").glob(pattern) if declares_quiet(path)}
+
+
 @dataclass
 class OldTest:
     """One case, or one module of mount tests."""
@@ -131,7 +138,8 @@ class OldTest:
                **({"HOLDFAST_TEST_SLOW": "1"} if is_sanitized(current) else {})}
         return Job(f"{self.release.version}/{f'old-{self.old}/' if self.old else ''}{self.name}",
                    [str(TESTS / "python"), "-m", "old_tests", self.release.version, self.name, *self.command()],
-                   declared_seconds(self.release.script(self.name)), env=env, has_totals=True)
+                   declared_seconds(self.release.script(self.name)), env=env, has_totals=True,
+                   is_quiet=self.name.partition(".")[0] in quiet_tests())
 
 
 @dataclass

@@ -2,7 +2,7 @@
 from pathlib import Path
 
 from cases import Case
-from runner.job import TESTS, Job, declared_seconds, isolated, python
+from runner.job import TESTS, Job, declared_seconds, declares_quiet, isolated, python
 from seed import SEED
 
 MOUNT_TESTS = TESTS / "e2e" / "fs"
@@ -27,12 +27,15 @@ class EndToEnd:
     def case(self, case: Case) -> Job:
         # Smoke tests write to the real disk, so that every run covers real syncs.  Stress tests measure the machine.
         return Job(case.name, isolated(*case.command(str(self.build)), on_disk="smoke" in case.tiers),
-                   declared_seconds(case.path), env=self.env, is_alone="stress" in case.tiers)
+                   declared_seconds(case.path), env=self.env, is_alone="stress" in case.tiers,
+                   is_quiet=declares_quiet(case.path))
 
     def module(self, name: str, functions: tuple[str, ...] = ()) -> Job:
         """`functions`: run only the tests whose MODULE.FUNCTION starts with one of these."""
+        script = MOUNT_TESTS / f"{name}.py"
         return Job(name, isolated(*python(MOUNT_TESTS / "run", self.build, *(functions or [name + "."]))),
-                   declared_seconds(MOUNT_TESTS / f"{name}.py"), limit_s=1800, env=self.env, has_totals=True)
+                   declared_seconds(script), limit_s=1800, env=self.env, has_totals=True,
+                   is_quiet=declares_quiet(script))
 
     def modules(self) -> list[Job]:
         return [self.module(path.stem) for path in sorted(MOUNT_TESTS.glob("fs_*.py"))]

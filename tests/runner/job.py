@@ -12,7 +12,7 @@ TOTALS = re.compile(r"^(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$", re.M)
 
 @dataclass
 class Job:
-    name: str  # Unique in a queue.
+    name: str  # Only the repetitions of one job share a name.
     command: list[str]  # Runs in the project's root.
     seconds: float = 0  # The usual duration.  The longest jobs start first.
     limit_s: int = 900  # Only catches a job that hangs.
@@ -20,6 +20,14 @@ class Job:
     has_totals: bool = False  # The job runs several tests, and prints "N passed, N failed".
     is_alone: bool = False  # The job needs the whole machine.  Such jobs run last, in their given order.
     is_background: bool = False  # The job only computes, so it yields the processors to the others.
+    is_quiet: bool = False  # The job runs in the quiet lane, where the queue runs at most one job for each core.
+    is_pinned: bool = False  # The quiet job stays on one processor, which no other pinned job of the queue uses.
+    repetition: int = 0  # Counts from 1 if the job is repeated.
+
+    @property
+    def label(self) -> str:
+        """Unique in a queue."""
+        return f"{self.name}#{self.repetition}" if self.repetition else self.name
 
 
 @dataclass
@@ -55,3 +63,8 @@ def declared_seconds(script: Path | str) -> int:
     """Return the duration that a test's script states in a line "# seconds: N", or a typical one."""
     found = re.search(r"^# seconds: (\d+)$", Path(script).read_text("utf-8"), re.M)
     return int(found[1]) if found else 5
+
+
+def declares_quiet(script: Path | str) -> bool:
+    """Return whether a test's script has the line "# quiet: yes", because it checks a margin of real time."""
+    return "# quiet: yes" in Path(script).read_text("utf-8").splitlines()

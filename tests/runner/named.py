@@ -3,9 +3,11 @@
     tests/cases                       list all tests by subject
     tests/cases --list revoke         list the tests whose name, subject or summary contains a word
     tests/cases restore fs_expiry     rebuild the programs and run these tests
+    tests/cases --repeat 10 restore   run a test 10 times alongside busy processes
 
 A NAME is a listed test or subject, the path of a test's script, or one function of a mount test
 (fs_commands.test_keep).  A name without its suffix selects all variants: upgrade includes upgrade-0.4.0.
+Tests with the line "# quiet: yes" run last, at most one for each core and without busy processes.
 Exit status: 0 no test failed; 1 a test failed; 2 wrong usage or a failed build.
 """
 import argparse
@@ -22,7 +24,8 @@ import catalog
 from cases import all_cases
 from runner.end_to_end import EndToEnd, has_line
 from runner.job import TESTS, Job
-from runner.meson_queue import run_named
+from runner.meson_queue import SLOTS, run_named
+from runner.repeat import parse_with_repeat_options, repeated
 from seed import SEED
 
 
@@ -77,9 +80,12 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("-C", "--build", type=Path, default=TESTS.parent / "build-test", metavar="DIR",
                         help="use this build directory (default: build-test)")
     parser.add_argument("--no-rebuild", action="store_true", help="test the programs as they are")
-    parser.add_argument("-j", type=int, default=4, metavar="N", help="run N tests concurrently (default: 4)")
+    parser.add_argument("-j", type=int, metavar="N",
+                        help=f"run N tests concurrently (default: 4, or {SLOTS} with --repeat)")
     parser.add_argument("-k", action="store_true", help="keep the logs of a failed test, except for fs_* tests")
-    options = parser.parse_intermixed_args()
+    options = parse_with_repeat_options(parser)
+    if options.j is None:
+        options.j = SLOTS if options.repeat else 4
     if options.j < 1:
         parser.error("-j must be at least 1")
     return options
@@ -88,6 +94,8 @@ def parse_arguments() -> argparse.Namespace:
 def main() -> int:
     options = parse_arguments()
     entries = catalog.entries()
+    if options.repeat and (options.list or not options.names):
+        die("--repeat needs the names of tests to run; to repeat a suite, use tests/run --repeat N")
     if options.list or not options.names:
         print_list(entries, options.names)
         return 0
@@ -104,7 +112,8 @@ def main() -> int:
     if options.k:
         os.environ["HOLDFAST_TEST_KEEP"] = "1"
     print(f"seed {SEED} (HOLDFAST_TEST_SEED)", flush=True)
-    return run_named(jobs_of(options.build, *selected), options.build, options.j)
+    jobs = repeated(jobs_of(options.build, *selected), options.repeat)
+    return run_named(jobs, options.build, options.j, options.busy)
 
 
 if __name__ == "__main__":

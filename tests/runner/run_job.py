@@ -3,6 +3,7 @@
 STEM.job describes the job.  STEM.out receives its output, and STEM.result its counts and times."""
 import contextlib
 import dataclasses
+import fcntl
 import json
 import os
 import signal
@@ -23,11 +24,23 @@ def yield_processors() -> None:
         Path("/proc/self/autogroup").write_text(str(BACKGROUND_NICE), "ascii")
 
 
+def claim_processor(directory: Path) -> None:
+    """Move to a processor that no other job has claimed.  The claim is a lock, which lasts until this process exits."""
+    for processor in sorted(os.sched_getaffinity(0)):
+        with contextlib.suppress(BlockingIOError):
+            fcntl.flock(os.open(directory / f"processor-{processor}", os.O_CREAT), fcntl.LOCK_EX | fcntl.LOCK_NB)
+            os.sched_setaffinity(0, {processor})
+            return
+    sys.exit("cannot pin the job: other jobs have claimed all processors; put every pinned job into the quiet lane")
+
+
 def run(stem: str) -> int:
     job = Job(**json.loads(Path(stem + ".job").read_bytes()))
     env = {name: value for name, value in os.environ.items() if name not in ("MALLOC_PERTURB_", "PYTHONPATH")}
     if job.is_background:
         yield_processors()
+    if job.is_pinned:
+        claim_processor(Path(stem).parent)
     began = time.monotonic()
     # The output goes to a file, because a process that the test leaves behind would keep a pipe open.
     with open(stem + ".out", "wb") as out:

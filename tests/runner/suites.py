@@ -1,4 +1,8 @@
-"""Run the suites that tests/run has built, in one queue:  tests/python -m runner.suites [--resume] SUITE..."""
+"""Run the suites that tests/run has built, in one queue.
+
+    tests/python -m runner.suites [--resume] [--repeat N [--busy N]] SUITE...
+"""
+import argparse
 import compileall
 import dataclasses
 import hashlib
@@ -17,6 +21,7 @@ from released import RELEASES
 from runner.end_to_end import EndToEnd, has_line
 from runner.job import ROOT, TESTS, Job, isolated, python
 from runner.meson_queue import PROCESSORS, SLOTS, Queue
+from runner.repeat import parse_with_repeat_options, repeated
 from seed import SEED
 
 BUILD = ROOT / "build-test"
@@ -109,7 +114,7 @@ SUITES: dict[str, Callable[[], Iterable[Job]]] = {
     "lint": linters,
     "e2e": lambda: [*EndToEnd(BUILD).modules(),
                     *(Job(f"runner/{name}", [str(TESTS / "python"), "-m", f"runner.test_{name}"])
-                      for name in ("queue", "check"))],
+                      for name in ("queue", "repeat", "check"))],
     "previous-release": lambda: old_tests.jobs(BUILD, list(RELEASES)[-1:], is_short=True),
     "released": lambda: old_tests.jobs(BUILD, list(RELEASES), is_short=True),
     "old-tests": lambda: old_tests.jobs(BUILD, list(RELEASES)),
@@ -166,21 +171,28 @@ def source_id() -> str:
     return git("rev-parse", "--short=12", "HEAD").decode().strip() + suffix
 
 
-def main(arguments: list[str]) -> int:
-    resumes = "--resume" in arguments and (ROOT / ".git").exists()
-    suites = set(arguments) - {"--resume"}
-    queue = Queue(jobs_of(suites), ROOT / "build-results" / (source_id() if resumes else "last"), resumes)
+def main() -> int:
+    parser = argparse.ArgumentParser(usage=__doc__)
+    parser.add_argument("suites", nargs="+")
+    parser.add_argument("--resume", action="store_true")
+    options = parse_with_repeat_options(parser)
+    resumes = options.resume and (ROOT / ".git").exists()
+    suites = set(options.suites)
+    # A linter's result does not depend on timing, and its repetitions would share one cache.
+    jobs = [run for job in jobs_of(suites)
+            for run in repeated([job], None if job.name.startswith("lint/") else options.repeat)]
+    queue = Queue(jobs, ROOT / "build-results" / (source_id() if resumes else "last"), resumes)
     print(f"{len(queue.jobs)} jobs, seed {SEED} (HOLDFAST_TEST_SEED)", flush=True)
     if "quick" not in suites:  # The tests write no bytecode, so each process would compile the shared modules again.
         compileall.compile_dir(TESTS, quiet=2)
     # Browsers, databases, systemd and sanitized daemons need more of the machine than the other tests.
     is_heavy = suites & {"interop", "deploy", "old-tests", "asan", "tsan", "coverage", "old-kernel"}
-    queue.run(SLOTS // 2 if is_heavy else SLOTS)
+    queue.run(SLOTS // 2 if is_heavy else SLOTS, options.busy)
     return queue.report(n_costly=0 if "quick" in suites else 20)
 
 
 if __name__ == "__main__":
     try:
-        sys.exit(main(sys.argv[1:]))
+        sys.exit(main())
     except KeyboardInterrupt:
         sys.exit(130)

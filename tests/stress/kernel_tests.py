@@ -46,7 +46,7 @@ TOO_SLOW = {
     "fs_wait_access.test_modes_allow_the_same_users_as_holdfast_run": "starts more than 100 processes",
 }
 
-# A guest is so slow that it kills these jobs within the mount's margin of 250 ms only with a processor of its own.
+# A guest is so slow that it kills these jobs within the mount's margin of 250 ms only on an otherwise idle machine.
 ALONE = {"fs_lost_trees"}
 
 
@@ -82,7 +82,6 @@ def jobs(build: Path, versions=tuple(RELEASES), names=(), is_short=False) -> lis
         return [skipped("old-kernels", "User-mode Linux needs an x86-64 host")]
     inner, omitted = select(build, names, is_short)
     inner.sort(key=lambda job: -job.seconds)
-    processors = sorted(os.sched_getaffinity(0))
     found = []
     for version in versions:
         try:
@@ -91,10 +90,9 @@ def jobs(build: Path, versions=tuple(RELEASES), names=(), is_short=False) -> lis
             sys.exit(f"tests/stress/old_kernel: cannot download Linux {version}; check that apt's mirror has Debian "
                      f"{RELEASES[version]}")
         found += [skipped(f"linux-{version}/{test}", reason) for test, reason in omitted.items()]
-        for i, job in enumerate(inner):
-            # Each system call switches between two processes, which is much faster on one processor.
-            boot = ["taskset", "--cpu-list", str(processors[i % len(processors)]), str(TESTS / "python"), "-m",
-                    "user_mode_linux", version, str(build)]
+        boot = [str(TESTS / "python"), "-m", "user_mode_linux", version, str(build)]
+        for job in inner:
+            # Each system call switches between two processes, which is much faster if the guest is pinned.
             found.append(Job(f"linux-{version}/{job.name}", [*boot, *job.command], 3 * job.seconds + 15, 1800,
-                             has_totals=job.has_totals, is_alone=job.name in ALONE))
+                             has_totals=job.has_totals, is_alone=job.name in ALONE, is_quiet=True, is_pinned=True))
     return found

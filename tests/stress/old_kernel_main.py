@@ -33,7 +33,7 @@ def main():
     parser.add_argument("--short", action="store_true")
     parser.add_argument("--minutes", type=float, default=0)
     parser.add_argument("--build", default=os.path.join(ROOT, "build-test"))
-    parser.add_argument("-j", type=int, default=2 * len(os.sched_getaffinity(0)))
+    parser.add_argument("-j", type=int, default=len(os.sched_getaffinity(0)))
     parser.add_argument("tests", nargs="*", metavar="TEST")
     options = parser.parse_intermixed_args()
     if options.short and options.tests:

@@ -9,6 +9,7 @@ get       Prints "info JSON".
 watch     Prints "state JSON" for each state, and "closed" at the end of its input."""
 # seconds: 60
 # sanitized: no
+# quiet: yes
 import fcntl
 import itertools
 import os

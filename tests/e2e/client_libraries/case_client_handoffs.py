@@ -4,6 +4,7 @@
 case_clients.py, case_client_jobs.py and case_client_waits.py describe the drivers."""
 # seconds: 55
 # sanitized: no
+# quiet: yes
 import json
 import signal
 import time

@@ -6,6 +6,7 @@ Each releases its lock immediately, and prints "released" or an error.  The driv
 With `guard`, the same client first acquires that lock, and holds it meanwhile."""
 # seconds: 45
 # sanitized: no
+# quiet: yes
 import itertools
 import signal
 import threading

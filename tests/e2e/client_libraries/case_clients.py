@@ -9,6 +9,7 @@ The files case_client_*.py describe the other jobs.
 The scenarios mostly wait for renewals, so they all run concurrently."""
 # seconds: 40
 # sanitized: no
+# quiet: yes
 import json
 import resource
 import signal

@@ -6,6 +6,7 @@ requests.  case_clients.py describes the drivers."""
 # seconds: 25
 # released: yes
 # sanitized: no
+# quiet: yes
 import copy
 import os
 import runpy

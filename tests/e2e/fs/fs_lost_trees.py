@@ -1,6 +1,8 @@
 """A loss or the end of a mount stops every member of a job and no bystander, in random trees and real programs.
 
 HOLDFAST_TEST_TREES sets the number of random trees for each event."""
+# seconds: 30
+# quiet: yes
 import contextlib
 import fcntl
 import os

@@ -10,6 +10,7 @@ A lock may be lost only if its mount reports a lost session. The test does not c
 calls. For a longer search, set HOLDFAST_TEST_SEED, and run it under tests/isolate with 10000 rounds.
 """
 # seconds: 37
+# quiet: yes
 import contextlib
 import errno
 import fcntl

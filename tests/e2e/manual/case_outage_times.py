@@ -9,6 +9,7 @@ A holder needs the CPU in time to survive.  The test therefore raises its priori
 the machine has stalled during it."""
 # seconds: 90
 # sanitized: no
+# quiet: yes
 import contextlib
 import copy
 import itertools

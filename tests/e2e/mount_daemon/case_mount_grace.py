@@ -2,6 +2,7 @@
 """The mount option grace=: the holder of a lost lock exits or is killed before another host is granted the lock."""
 # seconds: 32
 # sanitized: no
+# quiet: yes
 import os
 import signal
 import subprocess

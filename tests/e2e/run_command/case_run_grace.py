@@ -2,6 +2,7 @@
 """holdfast run --grace: after a loss, the command stops or is killed before its successor starts."""
 # seconds: 20
 # sanitized: no
+# quiet: yes
 import os
 import signal
 import subprocess

@@ -7,6 +7,7 @@ those of the next holder, and the job must behave as it does without `holdfast r
 An argument names another `holdfast` program to test in place, such as that of an unpacked tarball."""
 # seconds: 60
 # sanitized: no
+# quiet: yes
 import ast
 import contextlib
 import fcntl
