@@ -18,7 +18,7 @@ while time.monotonic() < end and not select.select([0], [], [], 0)[0]:
 
 @contextlib.contextmanager
 def busy_processes(count: int, lifetime_s: float = LIFETIME_S) -> Iterator[None]:
-    """Keep `count` processes busy.  Each exits after its lifetime and is replaced, so a stopped runner leaves no load."""
+    """Keep `count` processes busy.  Each has a lifetime and is then replaced, so a stopped runner leaves no load."""
     read_end, write_end = os.pipe()
     is_done = threading.Event()
 

@@ -174,7 +174,8 @@ def run() -> int:
           "(HOLDFAST_TEST_BASE)", flush=True)
     compileall.compile_dir(TESTS, quiet=2)
     repetitions = [copy for name, job in to_repeat.items() for copy in repeated([job], counts[name])]
-    queue = Queue([*(job for name, job in jobs.items() if name in selected), *repetitions], ROOT / "build-results/check")
+    queue = Queue([*(job for name, job in jobs.items() if name in selected), *repetitions],
+                  ROOT / "build-results/check")
     queue.run(SLOTS)
     print_omitted(jobs.keys() - selected, costs, changed)
     if counts:

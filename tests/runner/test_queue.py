@@ -12,7 +12,7 @@ from runner.meson_queue import PROCESSORS, Queue
 
 
 def meeting(name: str, log: Path, group: str, size: int, **fields: bool) -> Job:
-    """Return a job that logs its start, its processors and its end, and waits until `size` jobs of its group started."""
+    """Return a job that logs its start, its processors and its end, and waits for `size` starts in its group."""
     script = f"""echo start {group} $(grep Cpus_allowed_list /proc/self/status | cut -f2) >>{log}
         until [ $(grep -c 'start {group}' {log}) -ge {size} ]; do sleep 0.01; done
         sleep 0.3 # Leaves time for a job that starts beyond the limit.
