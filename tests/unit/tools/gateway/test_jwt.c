@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "raftstore/base/buf.h"
-#include "tests/unit/raftstore/auth/made_tokens.h"
+#include "tests/unit/tools/gateway/made_tokens.h"
 #include "tools/gateway/token/jwt.h"
 #include "tools/gateway/token/token_cache.h"
 

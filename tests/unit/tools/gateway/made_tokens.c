@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/raftstore/auth/made_tokens.h"
+#include "tests/unit/tools/gateway/made_tokens.h"
 
 #include <stdlib.h>
 #include <sys/wait.h>

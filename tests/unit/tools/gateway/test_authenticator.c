@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/raftstore/auth/made_tokens.h"
+#include "tests/unit/tools/gateway/made_tokens.h"
 #include "tools/gateway/token/authenticator.h"
 #include "tools/gateway/token/jwks_fetch.h"
 #include "tools/gateway/token/password_queue.h"
