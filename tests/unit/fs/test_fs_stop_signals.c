@@ -167,6 +167,13 @@ static void job_that_grows_just_before_the_kill_ends_in_time(void **state)
     }
 }
 
+static int log_only_errors(void **state)
+{
+    (void)state;
+    log_set_level(LOG_LEVEL_ERROR);
+    return 0;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -174,6 +181,5 @@ int main(void)
         cmocka_unit_test(child_that_starts_while_others_are_added_is_killed),
         cmocka_unit_test(job_that_grows_just_before_the_kill_ends_in_time),
     };
-    log_set_level(LOG_LEVEL_ERROR);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, log_only_errors, NULL);
 }

@@ -72,6 +72,14 @@ static void test_invalid_times_are_rejected(void **state)
     }
 }
 
+static int set_time_zone(void **state)
+{
+    (void)state;
+    (void)setenv("TZ", "CET-1", 1);
+    tzset();
+    return 0;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -81,7 +89,5 @@ int main(void)
         cmocka_unit_test(test_time_without_a_fraction_covers_its_second),
         cmocka_unit_test(test_invalid_times_are_rejected),
     };
-    (void)setenv("TZ", "CET-1", 1);
-    tzset();
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, set_time_zone, NULL);
 }

@@ -1,6 +1,6 @@
 /* The cost of tree locks, renames, fences and grants does not grow with the number of entries.
  *
- *     test_lock_cost [ENTRIES]
+ *     [HOLDFAST_ENTRIES=N] test_lock_cost
  *
  * Each test compares the CPU time of an operation in a large table with that in a small one, and
  * prints both. A scan of the entries makes the operation hundreds of times more expensive. */
@@ -13,13 +13,12 @@
 #include "tests/unit/raftstore/lock/lock_script.h"
 
 #define BASELINE_ENTRIES 16
+#define DEFAULT_ENTRIES  20000
 #define RATIO_MAX        20
 #define SAMPLES          20
 #define REPETITIONS      4 /* In each sample. */
 #define NS_PER_MS        UINT64_C(1000000)
 #define TREE             "d/.holdfast"
-
-static unsigned n_entries = 20000;
 
 struct fixture {
     struct lock_table *table;
@@ -30,7 +29,6 @@ struct fixture {
 };
 
 struct scenario {
-    const char *name;
     const char *directory; /* Where add_entry() is applied. */
     void (*add_entry)(struct fixture *f, const char *path);
     bool lapses; /* The session that added the entries expires. */
@@ -234,9 +232,11 @@ static uint64_t cost_ns(const struct scenario *s, unsigned n)
     return lowest_ns;
 }
 
-static void test_cost_does_not_grow(void **state)
+static void assert_cost_does_not_grow(struct scenario s)
 {
-    uint64_t small_ns = cost_ns(*state, BASELINE_ENTRIES), large_ns = cost_ns(*state, n_entries);
+    const char *text = getenv("HOLDFAST_ENTRIES");
+    unsigned n_entries = text != NULL ? (unsigned)strtoul(text, NULL, 10) : DEFAULT_ENTRIES;
+    uint64_t small_ns = cost_ns(&s, BASELINE_ENTRIES), large_ns = cost_ns(&s, n_entries);
     print_message("%.1f us with %u entries, %.1f us with %u\n", (double)small_ns / 1e3,
                   BASELINE_ENTRIES, (double)large_ns / 1e3, n_entries);
     assert_true(large_ns <= RATIO_MAX * small_ns);
@@ -274,29 +274,88 @@ static void test_readers_pass_yielding_writers_in_linear_time(void **state)
     assert_uint_in_range(large_ns, 0, RATIO_MAX * small_ns);
 }
 
-int main(int argc, char **argv)
+static void test_tree_lock_skips_links_elsewhere(void **state)
 {
-    static struct scenario scenarios[] = {
-        {"a tree lock skips links elsewhere", "other", add_links, false, lock_tree},
-        {"a tree lock skips idle links in the tree", "d", add_links, false, lock_tree},
-        {"a tree lock skips compatible holds on links", "d", add_held_links, false, lock_tree},
-        {"an eviction skips lapsed holds elsewhere", "other", add_held_links, true,
-         evict_from_tree},
-        {"a conflict report skips idle files", "d", add_file, false, try_busy_tree},
-        {"a conflict report skips compatible holds", "d", add_held_links, false, try_busy_tree},
-        {"a listing skips lapsed holds", "d", add_hold, true, list_empty_directory},
-        {"a fence skips other owners' holds", "d", add_hold, false, write_before_and_after_a_break},
-        {"a rename skips files", "d", add_file, false, rename_twice},
-        {"a rename skips links", "d", add_links, false, rename_twice},
-        {"a rename skips subdirectories", "d", add_directory, false, rename_twice},
+    (void)state;
+    assert_cost_does_not_grow((struct scenario){"other", add_links, false, lock_tree});
+}
+
+static void test_tree_lock_skips_idle_links_in_the_tree(void **state)
+{
+    (void)state;
+    assert_cost_does_not_grow((struct scenario){"d", add_links, false, lock_tree});
+}
+
+static void test_tree_lock_skips_compatible_holds_on_links(void **state)
+{
+    (void)state;
+    assert_cost_does_not_grow((struct scenario){"d", add_held_links, false, lock_tree});
+}
+
+static void test_eviction_skips_lapsed_holds_elsewhere(void **state)
+{
+    (void)state;
+    assert_cost_does_not_grow((struct scenario){"other", add_held_links, true, evict_from_tree});
+}
+
+static void test_conflict_report_skips_idle_files(void **state)
+{
+    (void)state;
+    assert_cost_does_not_grow((struct scenario){"d", add_file, false, try_busy_tree});
+}
+
+static void test_conflict_report_skips_compatible_holds(void **state)
+{
+    (void)state;
+    assert_cost_does_not_grow((struct scenario){"d", add_held_links, false, try_busy_tree});
+}
+
+static void test_listing_skips_lapsed_holds(void **state)
+{
+    (void)state;
+    assert_cost_does_not_grow((struct scenario){"d", add_hold, true, list_empty_directory});
+}
+
+static void test_fence_skips_other_owners_holds(void **state)
+{
+    (void)state;
+    assert_cost_does_not_grow(
+        (struct scenario){"d", add_hold, false, write_before_and_after_a_break});
+}
+
+static void test_rename_skips_files(void **state)
+{
+    (void)state;
+    assert_cost_does_not_grow((struct scenario){"d", add_file, false, rename_twice});
+}
+
+static void test_rename_skips_links(void **state)
+{
+    (void)state;
+    assert_cost_does_not_grow((struct scenario){"d", add_links, false, rename_twice});
+}
+
+static void test_rename_skips_subdirectories(void **state)
+{
+    (void)state;
+    assert_cost_does_not_grow((struct scenario){"d", add_directory, false, rename_twice});
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_readers_pass_yielding_writers_in_linear_time),
+        cmocka_unit_test(test_tree_lock_skips_links_elsewhere),
+        cmocka_unit_test(test_tree_lock_skips_idle_links_in_the_tree),
+        cmocka_unit_test(test_tree_lock_skips_compatible_holds_on_links),
+        cmocka_unit_test(test_eviction_skips_lapsed_holds_elsewhere),
+        cmocka_unit_test(test_conflict_report_skips_idle_files),
+        cmocka_unit_test(test_conflict_report_skips_compatible_holds),
+        cmocka_unit_test(test_listing_skips_lapsed_holds),
+        cmocka_unit_test(test_fence_skips_other_owners_holds),
+        cmocka_unit_test(test_rename_skips_files),
+        cmocka_unit_test(test_rename_skips_links),
+        cmocka_unit_test(test_rename_skips_subdirectories),
     };
-    struct CMUnitTest tests[1 + sizeof scenarios / sizeof *scenarios] = {
-        cmocka_unit_test(test_readers_pass_yielding_writers_in_linear_time)};
-    if (argc > 1)
-        n_entries = (unsigned)strtoul(argv[1], NULL, 10);
-    for (size_t i = 0; i < sizeof scenarios / sizeof *scenarios; i++)
-        tests[1 + i] = (struct CMUnitTest){.name = scenarios[i].name,
-                                           .test_func = test_cost_does_not_grow,
-                                           .initial_state = &scenarios[i]};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -154,6 +154,23 @@ static void test_the_other_locks_of_a_broken_set_count_as_broken(void **state)
     assert_true(take_sample(&l, LOSS("web-1", "library", "broken")));
 }
 
+static int create_table(void **state)
+{
+    (void)state;
+    struct lock_effects effects;
+    table = lock_table_new();
+    lock_step(table, 1, &(struct lock_command){.op = LOCK_OP_LEVEL, .level = LOCK_LEVEL_JOBS},
+              &effects);
+    return 0;
+}
+
+static int free_table(void **state)
+{
+    (void)state;
+    lock_table_free(table);
+    return 0;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -161,11 +178,5 @@ int main(void)
         cmocka_unit_test(test_a_loss_without_a_known_date_is_not_reported),
         cmocka_unit_test(test_the_other_locks_of_a_broken_set_count_as_broken),
     };
-    struct lock_effects effects;
-    table = lock_table_new();
-    lock_step(table, 1, &(struct lock_command){.op = LOCK_OP_LEVEL, .level = LOCK_LEVEL_JOBS},
-              &effects);
-    int n_failed = cmocka_run_group_tests(tests, NULL, NULL);
-    lock_table_free(table);
-    return n_failed;
+    return cmocka_run_group_tests(tests, create_table, free_table);
 }

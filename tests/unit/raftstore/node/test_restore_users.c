@@ -184,6 +184,13 @@ static void hidden_digest_does_not_become_a_password(void **state)
     lock_table_free(t);
 }
 
+static int log_only_errors(void **state)
+{
+    (void)state;
+    log_set_level(LOG_LEVEL_ERROR);
+    return 0;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -191,6 +198,5 @@ int main(void)
         cmocka_unit_test(diverged_copies_give_one_set_of_passwords_and_paths),
         cmocka_unit_test(hidden_digest_does_not_become_a_password),
     };
-    log_set_level(LOG_LEVEL_ERROR);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, log_only_errors, NULL);
 }

@@ -184,9 +184,8 @@ static void try_flip(unsigned file, off_t at, unsigned bit)
 }
 
 /* Flip random bits in every file, with extra flips in the headers. */
-static void test_bit_flip_is_detected_or_harmless(void **state)
+static void check_bit_flips(void)
 {
-    (void)state;
     const char *text = getenv("HOLDFAST_FLIPS");
     unsigned n = text != NULL ? (unsigned)strtoul(text, NULL, 10) : 16;
     struct random rng = {11};
@@ -198,6 +197,18 @@ static void test_bit_flip_is_detected_or_harmless(void **state)
     }
     print_message("%u found, %u harmless\n", n_found, n_harmless);
     assert_true(n_found > 0 && n_harmless > 0);
+}
+
+static void test_bit_flip_after_a_crash_is_detected_or_harmless(void **state)
+{
+    (void)state;
+    check_bit_flips();
+}
+
+static void test_bit_flip_after_a_close_is_detected_or_harmless(void **state)
+{
+    (void)state;
+    check_bit_flips();
 }
 
 /* The file that was being written at the crash, and how many of its frames are in use. */
@@ -292,9 +303,8 @@ static void test_torn_last_frame_is_tolerated(void **state)
     }
 }
 
-static void test_truncated_file_is_detected(void **state)
+static void check_truncations(void)
 {
-    (void)state;
     for (unsigned i = 0; i < n_files; i++) {
         const off_t lengths[] = {0, 1, 100, sizes[i] / 2, sizes[i] - 4096, sizes[i] - 1};
         for (unsigned k = 0; k < sizeof lengths / sizeof *lengths; k++) {
@@ -310,6 +320,18 @@ static void test_truncated_file_is_detected(void **state)
                 assert_false(opened);
         }
     }
+}
+
+static void test_truncated_file_after_a_crash_is_detected(void **state)
+{
+    (void)state;
+    check_truncations();
+}
+
+static void test_truncated_file_after_a_close_is_detected(void **state)
+{
+    (void)state;
+    check_truncations();
 }
 
 static void test_missing_file_is_detected(void **state)
@@ -386,17 +408,19 @@ static void test_outdated_metadata_file_is_detected(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_bit_flip_is_detected_or_harmless, setup_crashed,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_bit_flip_is_detected_or_harmless, setup_closed,
-                                        teardown),
+        cmocka_unit_test_setup_teardown(test_bit_flip_after_a_crash_is_detected_or_harmless,
+                                        setup_crashed, teardown),
+        cmocka_unit_test_setup_teardown(test_bit_flip_after_a_close_is_detected_or_harmless,
+                                        setup_closed, teardown),
         cmocka_unit_test_setup_teardown(test_bit_flip_in_any_wal_frame_is_detected, setup_crashed,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_lost_sector_is_tolerated_only_in_the_last_frame,
                                         setup_crashed, teardown),
         cmocka_unit_test_setup_teardown(test_torn_last_frame_is_tolerated, setup_crashed, teardown),
-        cmocka_unit_test_setup_teardown(test_truncated_file_is_detected, setup_crashed, teardown),
-        cmocka_unit_test_setup_teardown(test_truncated_file_is_detected, setup_closed, teardown),
+        cmocka_unit_test_setup_teardown(test_truncated_file_after_a_crash_is_detected,
+                                        setup_crashed, teardown),
+        cmocka_unit_test_setup_teardown(test_truncated_file_after_a_close_is_detected, setup_closed,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_missing_file_is_detected, setup_crashed, teardown),
         cmocka_unit_test_setup_teardown(test_modified_metadata_is_detected, setup_closed, teardown),
         cmocka_unit_test_setup_teardown(test_outdated_metadata_file_is_detected, setup_closed,

@@ -214,9 +214,15 @@ static void test_vote_and_entries_of_a_write_are_atomic(void **state)
     }
 }
 
+static int install_vfs(void **state)
+{
+    (void)state;
+    fault_vfs_install();
+    return 0;
+}
+
 int main(void)
 {
-    fault_vfs_install();
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_io_error_loses_no_acknowledged_write, setup, teardown),
         cmocka_unit_test_setup_teardown(test_vote_and_entries_of_a_write_are_atomic, setup,
@@ -226,5 +232,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_store_recovers_after_a_full_tmpfs_is_enlarged, setup,
                                         teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, install_vfs, NULL);
 }

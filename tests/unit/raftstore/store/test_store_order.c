@@ -147,9 +147,15 @@ static void test_stalled_disk_blocks_the_loop_only_once(void **state)
     rig.by_loop = false;
 }
 
+static int install_vfs(void **state)
+{
+    (void)state;
+    fault_vfs_install();
+    return 0;
+}
+
 int main(void)
 {
-    fault_vfs_install();
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_appends_wait_for_snapshot_install_beyond_the_log,
                                         setup, teardown),
@@ -158,5 +164,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_stalled_disk_blocks_the_loop_only_once, setup,
                                         teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, install_vfs, NULL);
 }

@@ -305,6 +305,13 @@ static void test_lines_are_dropped_before_they_use_the_reserve(void **state)
     }
 }
 
+static int set_time_zone(void **state)
+{
+    (void)state;
+    (void)setenv("TZ", "UTC", 1);
+    return 0;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -317,6 +324,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_lines_are_dropped_before_they_use_the_reserve, setup,
                                         teardown),
     };
-    (void)setenv("TZ", "UTC", 1);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, set_time_zone, NULL);
 }

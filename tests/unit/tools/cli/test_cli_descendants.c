@@ -184,6 +184,12 @@ static void unreadable_proc_is_not_an_exit(void **state)
     assert_false(are_left_later);
 }
 
+static int become_subreaper(void **state)
+{
+    (void)state;
+    return prctl(PR_SET_CHILD_SUBREAPER, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -194,7 +200,5 @@ int main(void)
         cmocka_unit_test(descendants_are_stopped_without_a_free_descriptor),
         cmocka_unit_test(unreadable_proc_is_not_an_exit),
     };
-    if (prctl(PR_SET_CHILD_SUBREAPER, 1) < 0)
-        return 1;
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, become_subreaper, NULL);
 }
