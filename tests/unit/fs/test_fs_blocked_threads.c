@@ -1,12 +1,9 @@
 /* Tests the search for a holder's blocked threads. */
 #include "fs/sys/blocked_threads.h"
+#include "tests/unit/support/test.h"
 
 #include <pthread.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #define N_THREADS 200u
 #define BUDGET    10u
@@ -40,10 +37,9 @@ static struct blocked_search *new_search(void)
     return blocked_search_new((uint32_t)getpid(), count_main_thread);
 }
 
-static void step_examines_no_more_threads_than_its_budget(void **state)
+TEST(step_examines_no_more_threads_than_its_budget)
 {
     pthread_t threads[N_THREADS];
-    (void)state;
     assert_int_equal(pthread_barrier_init(&barrier, NULL, N_THREADS + 1), 0);
     for (unsigned i = 0; i < N_THREADS; i++)
         assert_int_equal(pthread_create(&threads[i], NULL, wait_at_barrier, NULL), 0);
@@ -54,33 +50,21 @@ static void step_examines_no_more_threads_than_its_budget(void **state)
     assert_uint_in_range(n_steps, N_THREADS / BUDGET, 2 * N_THREADS / BUDGET);
 }
 
-static void running_thread_is_found_only_after_the_first_step(void **state)
+TEST(running_thread_is_found_only_after_the_first_step)
 {
     unsigned n_found = 0;
-    (void)state;
     assert_int_equal(finish(new_search(), 2 * N_THREADS, &n_found), 1);
     assert_int_equal(n_found, 0);
     (void)finish(new_search(), 1, &n_found);
     assert_int_equal(n_found, 1);
 }
 
-static void excluded_thread_is_not_found(void **state)
+TEST(excluded_thread_is_not_found)
 {
     unsigned n_found = 0;
     struct blocked_search *s = new_search();
-    (void)state;
     assert_true(blocked_search_exclude(s, getpid()));
     assert_false(blocked_search_exclude(s, getpid()));
     (void)finish(s, 1, &n_found);
     assert_int_equal(n_found, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(step_examines_no_more_threads_than_its_budget),
-        cmocka_unit_test(running_thread_is_found_only_after_the_first_step),
-        cmocka_unit_test(excluded_thread_is_not_found),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,9 @@
 /* Unit test of fs/flock/byte_ranges.c: against a naive array of bytes. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include <stdlib.h>
 
 #include "fs/flock/byte_ranges.h"
+#include "tests/unit/support/test.h"
 
 #define BYTES 24u
 
@@ -53,10 +48,9 @@ static void count_removal(void *n_saved, struct byte_range *r)
     *(uint64_t *)n_saved -= r->place;
 }
 
-static void test_random_operations_match_a_byte_array(void **state)
+TEST(test_random_operations_match_a_byte_array)
 {
     uint64_t x = 12345;
-    (void)state;
     for (int round = 0; round < 200; round++) {
         uint64_t n_holders = 1, n_saved = 0;
         struct byte_ranges h = {.counter = &n_holders, .on_remove = count_removal, .arg = &n_saved};
@@ -82,11 +76,10 @@ static void test_random_operations_match_a_byte_array(void **state)
     }
 }
 
-static void test_range_can_end_at_the_maximum_offset(void **state)
+TEST(test_range_can_end_at_the_maximum_offset)
 {
     struct byte_ranges h = {0};
     uint64_t end;
-    (void)state;
     byte_ranges_set(&h, 0, RANGE_END, RANGE_EXCLUSIVE);
     assert_int_equal(h.n, 1);
     byte_ranges_set(&h, 10, RANGE_END, RANGE_SHARED);
@@ -103,13 +96,4 @@ static void test_range_can_end_at_the_maximum_offset(void **state)
     assert_true(byte_ranges_any(&h, 0, RANGE_END));
     assert_false(byte_ranges_any(&h, 0, RANGE_END - 1));
     byte_ranges_deinit(&h);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random_operations_match_a_byte_array),
-        cmocka_unit_test(test_range_can_end_at_the_maximum_offset),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

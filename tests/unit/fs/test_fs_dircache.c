@@ -1,10 +1,7 @@
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 
-#include <cmocka.h>
 
 #include "fs/inode/dircache.h"
+#include "tests/unit/support/test.h"
 
 static const struct options adapts = {.dircache_ms = OPTIONS_DIRCACHE_ADAPTS};
 
@@ -17,40 +14,27 @@ after_reads(struct dircache *d, const struct options *o, unsigned n, uint64_t to
     return dircache_period_ns(d, o) / NS_PER_MS;
 }
 
-static void test_default_follows_the_latency_within_its_bounds(void **state)
+TEST(test_default_follows_the_latency_within_its_bounds)
 {
     struct dircache d = {0};
-    (void)state;
     assert_int_equal(after_reads(&d, &adapts, 3, 30000), 10);
     assert_int_equal(after_reads(&d, &adapts, 1, 30000), 300);
     assert_int_equal(after_reads(&d, &adapts, 4, 5000000), 1000);
     assert_int_equal(after_reads(&d, &adapts, 1, 200), 10);
 }
 
-static void test_one_stall_does_not_raise_the_default(void **state)
+TEST(test_one_stall_does_not_raise_the_default)
 {
     struct dircache d = {0};
-    (void)state;
     (void)after_reads(&d, &adapts, 4, 200);
     for (uint64_t i = 0; i < 100; i++)
         dircache_on_read(&d, NS_PER_S + i, 5 * NS_PER_S + i);
     assert_int_equal(dircache_period_ns(&d, &adapts), 10 * NS_PER_MS);
 }
 
-static void test_explicit_value_is_exact(void **state)
+TEST(test_explicit_value_is_exact)
 {
     struct dircache d = {0};
-    (void)state;
     for (uint64_t ms = 0; ms <= 2000; ms += 10)
         assert_int_equal(after_reads(&d, &(struct options){.dircache_ms = ms}, 4, 30000), ms);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_default_follows_the_latency_within_its_bounds),
-        cmocka_unit_test(test_one_stall_does_not_raise_the_default),
-        cmocka_unit_test(test_explicit_value_is_exact),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,5 @@
 /* Unit tests of fs/control/event_log.c, fs/core/subscriptions.c, raftstore/wire/event_line.c and
  * raftstore/base/fields.c. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,6 +11,7 @@
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/event_line.h"
 #include "raftstore/wire/pack.h"
+#include "tests/unit/support/test.h"
 
 static void assert_text(const struct buf *b, const char *expected)
 {
@@ -27,7 +22,7 @@ static void assert_text(const struct buf *b, const char *expected)
 
 /* ---- Fields ----------------------------------------------------------------------------- */
 
-static void test_fields_are_escaped(void **state)
+TEST(test_fields_are_escaped)
 {
     static const struct {
         struct bytes value;
@@ -45,7 +40,6 @@ static void test_fields_are_escaped(void **state)
         {{"\xed\xa0\x80", 3}, "k=\"\\xed\\xa0\\x80\"\n"}, /* A surrogate. */
         {{"a\0b", 3}, "k=\"a\\x00b\"\n"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
         struct buf out = BUF_INIT;
         field_bytes(&out, "k", table[i].value);
@@ -73,11 +67,10 @@ static void assert_line(const Hf__Event *e, const char *expected)
     buf_deinit(&out);
 }
 
-static void test_newest_token_is_shown(void **state)
+TEST(test_newest_token_is_shown)
 {
     Hf__Event e = HF__EVENT__INIT;
     struct buf out = BUF_INIT;
-    (void)state;
     e.type = LOCK_EFFECT_RENAMED;
     e.token = 17;
     e.fencing_token = 23;
@@ -87,10 +80,9 @@ static void test_newest_token_is_shown(void **state)
     buf_deinit(&out);
 }
 
-static void test_events_are_formatted_as_lines(void **state)
+TEST(test_events_are_formatted_as_lines)
 {
     Hf__Event e = HF__EVENT__INIT;
-    (void)state;
     e.wall_ms = 1000;
     e.index = 12;
     e.type = LOCK_EFFECT_GRANTED;
@@ -190,11 +182,10 @@ static unsigned number_at(const struct buf *b, size_t at)
     return (unsigned)strtoul((const char *)b->data + at, NULL, 10);
 }
 
-static void test_log_grows(void **state)
+TEST(test_log_grows)
 {
     struct event_log l;
     struct event_reader r = {0}, other = {0};
-    (void)state;
     event_log_init(&l);
     assert_false(event_log_has_more(&l, &r));
     struct buf none = take(&l, &r, 0, 100);
@@ -225,10 +216,9 @@ static void test_log_grows(void **state)
 }
 
 /* After the gap notice, the reader continues at the start of a line. */
-static void test_slow_reader_receives_a_gap_notice(void **state)
+TEST(test_slow_reader_receives_a_gap_notice)
 {
     static const size_t sizes[] = {1, 37, 100, 4096, 200000};
-    (void)state;
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
         struct event_log l;
         struct event_reader r = {0};
@@ -261,11 +251,10 @@ static void test_slow_reader_receives_a_gap_notice(void **state)
 }
 
 /* Like tail -n, read blocks backwards from the end, then forwards from the first wanted line. */
-static void test_log_can_be_read_backwards(void **state)
+TEST(test_log_can_be_read_backwards)
 {
     struct event_log l;
     struct event_reader r = {0};
-    (void)state;
     event_log_init(&l);
     fill(&l, 0, 20000);
     assert_true(l.begin > 0);
@@ -287,11 +276,10 @@ static void test_log_can_be_read_backwards(void **state)
 }
 
 /* The reader falls behind again while it reads the gap notice. */
-static void test_consecutive_gaps_are_both_reported(void **state)
+TEST(test_consecutive_gaps_are_both_reported)
 {
     struct event_log l;
     struct event_reader r = {0};
-    (void)state;
     event_log_init(&l);
     fill(&l, 0, 15000);
     struct buf part = take(&l, &r, 0, 20);
@@ -312,12 +300,11 @@ static void test_consecutive_gaps_are_both_reported(void **state)
 
 /* The next daemon has only the last lines.  A reader near the end misses nothing, and one far
  * behind receives a gap notice. */
-static void test_log_survives_a_daemon_restart(void **state)
+TEST(test_log_survives_a_daemon_restart)
 {
     struct event_log old, l;
     struct event_reader near = {0}, far = {0};
     struct buf last = BUF_INIT, text;
-    (void)state;
     event_log_init(&old);
     event_log_init(&l);
     event_log_last(&old, 1000, &last);
@@ -396,29 +383,12 @@ static void deliver_burst(unsigned n_subscribers)
     free(subscribers);
 }
 
-static void test_burst_becomes_a_gap_only_for_a_path_with_many_subscribers(void **state)
+TEST(test_burst_becomes_a_gap_only_for_a_path_with_many_subscribers)
 {
-    (void)state;
     deliver_burst(10);
     assert_int_equal(n_events, 10 * 1001);
     assert_int_equal(n_gaps, 0);
     deliver_burst(4096);
     assert_int_equal(n_events, SUBSCRIPTIONS_CALLS_MAX + 4096);
     assert_int_equal(n_gaps, 4096);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_fields_are_escaped),
-        cmocka_unit_test(test_events_are_formatted_as_lines),
-        cmocka_unit_test(test_newest_token_is_shown),
-        cmocka_unit_test(test_log_grows),
-        cmocka_unit_test(test_slow_reader_receives_a_gap_notice),
-        cmocka_unit_test(test_log_can_be_read_backwards),
-        cmocka_unit_test(test_consecutive_gaps_are_both_reported),
-        cmocka_unit_test(test_log_survives_a_daemon_restart),
-        cmocka_unit_test(test_burst_becomes_a_gap_only_for_a_path_with_many_subscribers),
-    };
-    return cmocka_run_group_tests_name("fs_events", tests, NULL, NULL);
 }

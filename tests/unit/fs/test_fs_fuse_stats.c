@@ -1,10 +1,4 @@
 /* Unit tests of fs/fuse/fuse_stats.c and raftstore/base/prometheus.c. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include <errno.h>
 #include <linux/fuse.h>
@@ -13,11 +7,11 @@
 #include "fs/fuse/fuse_stats.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/prometheus.h"
+#include "tests/unit/support/test.h"
 
-static void test_replies_are_counted_and_timed(void **state)
+TEST(test_replies_are_counted_and_timed)
 {
     struct fuse_stats t = {0};
-    (void)state;
     fuse_stats_reply(&t, 2, 0, 50000); /* An unknown request. */
     fuse_stats_begin(&t, FUSE_LOOKUP, 4, 1000);
     fuse_stats_reply(&t, 4, ENOENT, 50000);
@@ -62,12 +56,11 @@ static void test_replies_are_counted_and_timed(void **state)
 }
 
 /* The requests have colliding ids and complete out of order. */
-static void test_many_pending_requests_are_tracked(void **state)
+TEST(test_many_pending_requests_are_tracked)
 {
     struct fuse_stats t = {0};
     static uint64_t open[3000];
     uint64_t n_open = 0, unique = 0, random = 1, n_answers = 0;
-    (void)state;
     for (unsigned i = 0; i < 200000; i++) {
         random = random * UINT64_C(6364136223846793005) + 1442695040888963407u;
         bool begin =
@@ -93,10 +86,9 @@ static void test_many_pending_requests_are_tracked(void **state)
     fuse_stats_deinit(&t);
 }
 
-static void test_prometheus_output_format(void **state)
+TEST(test_prometheus_output_format)
 {
     struct buf out = BUF_INIT;
-    (void)state;
     struct prometheus p = prometheus_begin(&out, "a_total", "counter", "Help.");
     prometheus_sample(&p, "");
     prometheus_label(&p, "x", bytes_str("q\"b\\n\n\xc3\xa4\xff"));
@@ -117,11 +109,10 @@ static void test_prometheus_output_format(void **state)
 }
 
 /* A value equal to a bound belongs to the lower bucket, as the `le` label requires. */
-static void test_bucket_upper_bounds_are_inclusive(void **state)
+TEST(test_bucket_upper_bounds_are_inclusive)
 {
     struct buckets b = {0};
     struct buf out = BUF_INIT;
-    (void)state;
     for (unsigned i = 0; i < BUCKETS_BOUNDED; i++) {
         uint64_t bound = BUCKETS_FIRST_NS << i;
         buckets_add(&b, bound);
@@ -144,15 +135,4 @@ static void test_bucket_upper_bounds_are_inclusive(void **state)
     assert_non_null(
         strstr(text, "h_sum{a=\"x\",b=\"y\"} 0.000000007\nh_count{a=\"x\",b=\"y\"} 3\n"));
     buf_deinit(&out);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_replies_are_counted_and_timed),
-        cmocka_unit_test(test_many_pending_requests_are_tracked),
-        cmocka_unit_test(test_prometheus_output_format),
-        cmocka_unit_test(test_bucket_upper_bounds_are_inclusive),
-    };
-    return cmocka_run_group_tests_name("fs_tally", tests, NULL, NULL);
 }

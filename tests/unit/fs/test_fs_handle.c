@@ -5,14 +5,11 @@
 #include "fs/flock/lock_owner.h"
 #include "fs/fuse/reply.h"
 #include "fs/watch/poller.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 /* ---- Stubs for the rest of the mount ---- */
 
@@ -123,11 +120,10 @@ static struct handle *ask(struct fs *fs, uint64_t number)
     return handle_of((fuse_req_t)fs, &fi);
 }
 
-static void open_files_are_found_by_number(void **state)
+TEST(open_files_are_found_by_number)
 {
     struct fs *fs = make();
     struct inode *i = inode_free_lock(&fs->inodes, "f");
-    (void)state;
     struct handle *h = handle_new(fs, 10, i, NULL);
     h->was_locked = true;
     buf_add(&h->report, "text", 4);
@@ -151,12 +147,11 @@ static void open_files_are_found_by_number(void **state)
     end(fs);
 }
 
-static void handle_of_a_missing_object_is_stale(void **state)
+TEST(handle_of_a_missing_object_is_stale)
 {
     struct fs *fs = make();
     struct inode *i = inode_free_lock(&fs->inodes, "f"),
                  *gone = inode_free_lock(&fs->inodes, "gone");
-    (void)state;
     (void)handle_new(fs, 10, i, &lease);
     (void)handle_new(fs, 12, gone, NULL);
     saved_write(&fs->saved);
@@ -169,10 +164,9 @@ static void handle_of_a_missing_object_is_stale(void **state)
     end(fs);
 }
 
-static void handle_keeps_its_restored_lease(void **state)
+TEST(handle_keeps_its_restored_lease)
 {
     struct fs *fs = make();
-    (void)state;
     (void)handle_new(fs, 10, inode_hold(&fs->inodes, lease.token, "f"), &lease);
     saved_write(&fs->saved);
     fs = go_on(fs, true);
@@ -183,7 +177,7 @@ static void handle_keeps_its_restored_lease(void **state)
     assert_int_equal(lease.n_refs, 0);
 }
 
-static void each_state_survives_a_restart(void **state)
+TEST(each_state_survives_a_restart)
 {
     static const struct {
         bool is_lease, is_own, is_bound;
@@ -206,7 +200,6 @@ static void each_state_survives_a_restart(void **state)
         {.events = {ON_UNLINK, ON_RELEASE, ON_UNLINK}, .before = REFERENT_RELEASED},
         {.events = {ON_UNLINK, ON_RELEASE, ON_GRANT}, .before = REFERENT_NAME},
     };
-    (void)state;
     for (size_t k = 0; k < sizeof cases / sizeof cases[0]; k++) {
         struct fs *fs = make();
         struct inode *i = cases[k].is_lease ? inode_hold(&fs->inodes, lease.token, "f")
@@ -224,15 +217,4 @@ static void each_state_survives_a_restart(void **state)
         assert_int_equal(h->referent.scope == SCOPE_FILE, cases[k].events[0] == ON_NARROW);
         end(fs);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(open_files_are_found_by_number),
-        cmocka_unit_test(handle_of_a_missing_object_is_stale),
-        cmocka_unit_test(handle_keeps_its_restored_lease),
-        cmocka_unit_test(each_state_survives_a_restart),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,16 +2,13 @@
 #include "fs/sys/helper_thread.h"
 
 #include "raftstore/base/clock.h"
+#include "tests/unit/support/test.h"
 
 #include <fcntl.h>
 #include <semaphore.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #define SPIN_NS (50 * NS_PER_MS) /* Much longer than the wait for a sleeping helper. */
 
@@ -44,26 +41,23 @@ static void get_flags(void *data)
     *(int *)data = fcntl(*(int *)data, F_GETFD);
 }
 
-static void busy_call_is_not_abandoned(void **state)
+TEST(busy_call_is_not_abandoned)
 {
     int n = 0;
-    (void)state;
     assert_true(helper_thread_run(spin, 1, &n, sizeof n));
     assert_int_equal(n, 1);
 }
 
-static void helper_keeps_no_descriptor_of_the_process(void **state)
+TEST(helper_keeps_no_descriptor_of_the_process)
 {
     int fd = STDERR_FILENO;
-    (void)state;
     assert_true(helper_thread_run(get_flags, 1, &fd, sizeof fd));
     assert_int_equal(fd, -1);
 }
 
-static void child_starts_its_own_helper(void **state)
+TEST(child_starts_its_own_helper)
 {
     int n = 0, status;
-    (void)state;
     assert_true(helper_thread_run(increment, 1, &n, sizeof n));
     pid_t pid = fork();
     if (pid == 0)
@@ -72,10 +66,9 @@ static void child_starts_its_own_helper(void **state)
     assert_int_equal(WEXITSTATUS(status), 2);
 }
 
-static void blocked_call_is_abandoned_and_not_repeated(void **state)
+TEST(blocked_call_is_abandoned_and_not_repeated)
 {
     int n = 0;
-    (void)state;
     assert_int_equal(sem_init(&release, 0, 0), 0);
     assert_int_equal(sem_init(&released, 0, 0), 0);
     assert_false(helper_thread_run(block, 1, &n, sizeof n));
@@ -85,15 +78,4 @@ static void blocked_call_is_abandoned_and_not_repeated(void **state)
     assert_int_equal(sem_post(&release), 0);
     assert_int_equal(sem_wait(&released), 0);
     assert_int_equal(n, 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(busy_call_is_not_abandoned),
-        cmocka_unit_test(helper_keeps_no_descriptor_of_the_process),
-        cmocka_unit_test(child_starts_its_own_helper),
-        cmocka_unit_test(blocked_call_is_abandoned_and_not_repeated),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

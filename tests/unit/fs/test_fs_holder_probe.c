@@ -2,11 +2,7 @@
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/flock/request_internal.h"
 #include "raftstore/base/protocol.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
+#include "tests/unit/support/test.h"
 
 static struct lock_owner *holder;
 static uint32_t sent_op;
@@ -43,13 +39,12 @@ static bool take_requests(void *arg, uint64_t *goal)
 
 /* ---- Tests ---- */
 
-static void lock_is_released_if_its_close_is_still_queued_in_the_kernel(void **state)
+TEST(lock_is_released_if_its_close_is_still_queued_in_the_kernel)
 {
     static unsigned n_queued;
     static struct lock_owner owner;
     static struct fs fs = {.take_requests = take_requests, .take_arg = &n_queued};
     const Hf__Event probe = HF__EVENT__INIT;
-    (void)state;
     holder = &owner;
     holder_probe_respond(&fs, &probe);
     assert_int_equal(sent_op, LOCK_OP_RENEW);
@@ -58,13 +53,12 @@ static void lock_is_released_if_its_close_is_still_queued_in_the_kernel(void **s
     assert_int_equal(sent_op, LOCK_OP_RELEASE);
 }
 
-static void response_waits_for_the_turn_that_reads_the_close(void **state)
+TEST(response_waits_for_the_turn_that_reads_the_close)
 {
     static unsigned n_queued = 3;
     static struct lock_owner owner;
     static struct fs fs = {.take_requests = take_requests, .take_arg = &n_queued};
     const Hf__Event probe = HF__EVENT__INIT;
-    (void)state;
     holder = &owner;
     sent_op = 0;
     holder_probe_respond(&fs, &probe);
@@ -73,13 +67,4 @@ static void response_waits_for_the_turn_that_reads_the_close(void **state)
     holder_probe_resume(&fs);
     assert_int_equal(sent_op, LOCK_OP_RELEASE);
     assert_null(fs.pending_probes);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lock_is_released_if_its_close_is_still_queued_in_the_kernel),
-        cmocka_unit_test(response_waits_for_the_turn_that_reads_the_close),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,14 +3,11 @@
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 static struct fs *begin(struct records *records)
 {
@@ -56,11 +53,10 @@ static struct inode *look_up(struct fs *fs, struct inode *i)
     return i;
 }
 
-static void inodes_known_to_the_kernel_are_restored(void **state)
+TEST(inodes_known_to_the_kernel_are_restored)
 {
     struct fs *fs = make();
     struct inode_table *t = &fs->inodes;
-    (void)state;
     uint64_t directory = look_up(fs, inode_directory(t, 7, "d"))->number;
     struct inode *lease = look_up(fs, inode_hold(t, 99, "d/lease"));
     lease->uid = 5;
@@ -100,10 +96,9 @@ static void inodes_known_to_the_kernel_are_restored(void **state)
     end(fs);
 }
 
-static void inodes_used_only_by_the_old_daemon_are_dropped(void **state)
+TEST(inodes_used_only_by_the_old_daemon_are_dropped)
 {
     struct fs *fs = make();
-    (void)state;
     (void)inode_free_lock(&fs->inodes, "d/asked"); /* Referenced by a request in flight. */
     saved_write(&fs->saved);
     fs = go_on(fs, 0);
@@ -127,10 +122,9 @@ static void put(struct fs *fs, uint64_t number, uint32_t kind, const char *path)
     buf_deinit(&packed);
 }
 
-static void invalid_records_are_skipped(void **state)
+TEST(invalid_records_are_skipped)
 {
     struct fs *fs = make();
-    (void)state;
     saved_write(&fs->saved);
     put(fs, 10, INODE_FREE, "good");
     put(fs, 10, INODE_FREE, "twice");
@@ -148,9 +142,8 @@ static void invalid_records_are_skipped(void **state)
     end(fs);
 }
 
-static void rename_visits_only_descendants(void **state)
+TEST(rename_visits_only_descendants)
 {
-    (void)state;
     struct fs *fs = make();
     struct inode_table *t = &fs->inodes;
     struct inode *top = inode_directory(t, 2, "d"), *sub = inode_directory(t, 3, "d/sub");
@@ -168,15 +161,4 @@ static void rename_visits_only_descendants(void **state)
     assert_string_equal(older->path, "e/sub/f");
     assert_ptr_equal(inode_free_lock_at(t, "e/sub/f"), newer);
     end(fs);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(inodes_known_to_the_kernel_are_restored),
-        cmocka_unit_test(inodes_used_only_by_the_old_daemon_are_dropped),
-        cmocka_unit_test(invalid_records_are_skipped),
-        cmocka_unit_test(rename_visits_only_descendants),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

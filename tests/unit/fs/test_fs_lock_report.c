@@ -1,10 +1,4 @@
 /* Unit tests of fs/attr/lock_report.c and fs/cluster/errno_table.c. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include <errno.h>
 #include <string.h>
@@ -13,6 +7,7 @@
 #include "fs/cluster/errno_table.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
+#include "tests/unit/support/test.h"
 
 static void assert_report(const Hf__Node *node, const char *expected)
 {
@@ -39,10 +34,9 @@ static Hf__Hold example_hold(void)
     return h;
 }
 
-static void test_report_of_a_free_lock_is_empty(void **state)
+TEST(test_report_of_a_free_lock_is_empty)
 {
     Hf__Node node = HF__NODE__INIT;
-    (void)state;
     assert_report(&node, "");
     node.waiters_total = 3;
     assert_report(&node, "");
@@ -53,11 +47,10 @@ static void test_report_of_a_free_lock_is_empty(void **state)
     "since=2026-10-26T08:00:00.120Z\nexpires=2026-10-26T08:00:30.005Z\nremaining_ms=29411\n"       \
     "ttl_ms=30000\nwaiters=2\n"
 
-static void test_report_shows_the_smallest_and_largest_numbers(void **state)
+TEST(test_report_shows_the_smallest_and_largest_numbers)
 {
     Hf__Node node = HF__NODE__INIT;
     Hf__Hold hold = example_hold();
-    (void)state;
     node.holds = (Hf__Hold *[]){&hold};
     node.n_holds = 1;
     hold.pid = 0;
@@ -71,12 +64,11 @@ static void test_report_shows_the_smallest_and_largest_numbers(void **state)
 }
 
 /* The session that made a lease may be gone. */
-static void test_host_falls_back_to_the_owner_id(void **state)
+TEST(test_host_falls_back_to_the_owner_id)
 {
     Hf__Node node = HF__NODE__INIT;
     Hf__Hold hold = example_hold();
     Hf__Hold *holds[] = {&hold};
-    (void)state;
     node.type = LOCK_NODE_LOCK;
     node.holds = holds;
     node.n_holds = 1;
@@ -86,12 +78,11 @@ static void test_host_falls_back_to_the_owner_id(void **state)
     assert_report(&node, EXAMPLE "note=4242\n");
 }
 
-static void test_report_describes_the_holder_and_escapes_its_note(void **state)
+TEST(test_report_describes_the_holder_and_escapes_its_note)
 {
     Hf__Node node = HF__NODE__INIT;
     Hf__Hold hold = example_hold();
     Hf__Hold *holds[] = {&hold};
-    (void)state;
     node.type = LOCK_NODE_LOCK;
     node.holds = holds;
     node.n_holds = 1;
@@ -112,12 +103,11 @@ static void add_block(struct buf *out, const char *mode, const char *lines)
                out->size > 0 ? "\n" : "", mode, lines);
 }
 
-static void test_report_of_several_holders(void **state)
+TEST(test_report_of_several_holders)
 {
     Hf__Node node = HF__NODE__INIT;
     Hf__Hold hold = example_hold();
     Hf__Hold *holds[] = {&hold, &hold};
-    (void)state;
     node.type = LOCK_NODE_LOCK;
     node.holds = holds;
     node.n_holds = 2;
@@ -130,13 +120,12 @@ static void test_report_of_several_holders(void **state)
     buf_deinit(&expected);
 }
 
-static void test_semaphore_report_shows_limit_and_holder_count(void **state)
+TEST(test_semaphore_report_shows_limit_and_holder_count)
 {
     Hf__Node node = HF__NODE__INIT;
     Hf__Hold hold = example_hold();
     Hf__Hold *holds[] = {&hold, &hold};
     struct buf expected = BUF_INIT;
-    (void)state;
     hold.limit = 5;
     node.type = LOCK_NODE_LOCK;
     node.holds = holds;
@@ -155,7 +144,7 @@ static void test_semaphore_report_shows_limit_and_holder_count(void **state)
     buf_deinit(&expected);
 }
 
-static void test_errors_map_to_errno(void **state)
+TEST(test_errors_map_to_errno)
 {
     static const struct {
         enum errno_context context;
@@ -182,25 +171,10 @@ static void test_errors_map_to_errno(void **state)
         {ERRNO_RMDIR, UINT32_MAX, EIO},
         {ERRNO_ACQUIRE, LOCK_QUEUED, EIO},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         assert_int_equal(errno_of_code(rows[i].context, rows[i].code), rows[i].error);
     assert_int_equal(errno_of_status(0), 0);
     assert_int_equal(errno_of_status(-ETIMEDOUT), ETIMEDOUT);
     assert_int_equal(errno_of_status(-ECANCELED), EIO);
     assert_int_equal(errno_of_status(-EPERM), EACCES);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_report_of_a_free_lock_is_empty),
-        cmocka_unit_test(test_report_shows_the_smallest_and_largest_numbers),
-        cmocka_unit_test(test_host_falls_back_to_the_owner_id),
-        cmocka_unit_test(test_report_describes_the_holder_and_escapes_its_note),
-        cmocka_unit_test(test_report_of_several_holders),
-        cmocka_unit_test(test_semaphore_report_shows_limit_and_holder_count),
-        cmocka_unit_test(test_errors_map_to_errno),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,4 @@
 /* Unit tests of fs/config/options.c and fs/inode/path.c. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include <errno.h>
 #include <signal.h>
@@ -15,6 +9,7 @@
 #include "fs/config/options_internal.h"
 #include "fs/inode/path.h"
 #include "raftstore/options/mount_commas.h"
+#include "tests/unit/support/test.h"
 
 /* Split a command line at spaces.  Return: the number of arguments. */
 static int split(char *line, char *words[32])
@@ -38,11 +33,10 @@ static int parse(const char *line, bool is_root, struct options *o, char **sente
     return r;
 }
 
-static void test_omitted_options_get_their_defaults(void **state)
+TEST(test_omitted_options_get_their_defaults)
 {
     struct options o;
     char *sentence;
-    (void)state;
     assert_int_equal(parse("local /locks", true, &o, &sentence), 0);
     assert_string_equal(o.source, "local");
     assert_string_equal(o.dir, "/locks");
@@ -54,7 +48,7 @@ static void test_omitted_options_get_their_defaults(void **state)
     options_deinit(&o);
 }
 
-static void test_protect_sets_only_defaults(void **state)
+TEST(test_protect_sets_only_defaults)
 {
     static const char *const overridden[] = {
         "local /m -o protect,lost=HUP,grace=0,lost_scope=all,session_ttl=10s,ttl=30s",
@@ -62,7 +56,6 @@ static void test_protect_sets_only_defaults(void **state)
     };
     struct options o;
     char *message;
-    (void)state;
     assert_int_equal(parse("local /m -o protect", true, &o, &message), 0);
     assert_true(o.lost_signal == SIGTERM && o.grace_ms == 5000 && o.lost_only_renewed);
     assert_true(o.session_ttl_ms == 45000 && o.session_pace_ms == 10000);
@@ -79,11 +72,10 @@ static void test_protect_sets_only_defaults(void **state)
     }
 }
 
-static void test_arguments_from_mount_are_parsed(void **state)
+TEST(test_arguments_from_mount_are_parsed)
 {
     struct options o;
     char *sentence;
-    (void)state;
     assert_int_equal(
         parse("a:1 /m -v -n -o rw,nosuid,nodev,_netdev,nofail,x-systemd.automount,ttl=5s,keep,ro",
               true, &o, &sentence),
@@ -125,11 +117,10 @@ static void test_arguments_from_mount_are_parsed(void **state)
     options_deinit(&o);
 }
 
-static void test_alternative_argument_forms_are_parsed(void **state)
+TEST(test_alternative_argument_forms_are_parsed)
 {
     struct options o;
     char *sentence;
-    (void)state;
     assert_int_equal(
         parse("-o ro,noexec -o sync,http_insecure --foreground -- -odd /m", true, &o, &sentence),
         0);
@@ -145,7 +136,7 @@ static void test_alternative_argument_forms_are_parsed(void **state)
     free(sentence);
 }
 
-static void test_invalid_options_are_rejected(void **state)
+TEST(test_invalid_options_are_rejected)
 {
     static const struct {
         const char *line;
@@ -184,7 +175,6 @@ static void test_invalid_options_are_rejected(void **state)
         {"local /m --loud", "--loud"},
         {"local /m -t ext4", "-t"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct options o;
         char *sentence;
@@ -205,9 +195,8 @@ static void assert_data(char *path, const char *expected)
     free(path);
 }
 
-static void test_default_data_directory_depends_on_user_and_environment(void **state)
+TEST(test_default_data_directory_depends_on_user_and_environment)
 {
-    (void)state;
     assert_data(options_data_default(true, "/x", "/home/u"), "/var/lib/holdfast/local");
     assert_data(options_data_default(false, "/x", "/home/u"), "/x/holdfast");
     assert_data(options_data_default(false, "x", "/home/u"), "/home/u/.local/state/holdfast");
@@ -226,11 +215,10 @@ static void assert_join(const char *parent, const char *name, int result, const 
     free(path);
 }
 
-static void test_joined_paths_are_validated(void **state)
+TEST(test_joined_paths_are_validated)
 {
     const char *deep = "1/1/1/1/1/1/1/1/1/1/1/1/1/1/1"; /* 15 components. */
     char name[257], long_path[1024];
-    (void)state;
     assert_join("", "a", 0, "a");
     assert_join("a", "b", 0, "a/b");
     assert_join("a", ".x", 0, "a/.x");
@@ -257,12 +245,11 @@ static void test_joined_paths_are_validated(void **state)
     assert_join(long_path, "xy", -ENAMETOOLONG, NULL);
 }
 
-static void test_rate_option_is_parsed(void **state)
+TEST(test_rate_option_is_parsed)
 {
     static const char *const bad[] = {"rate=", "rate=0", "rate=x", "rate=5/d", "rate=5:0"};
     struct options o;
     char *sentence;
-    (void)state;
     assert_int_equal(parse("local /locks", true, &o, &sentence), 0);
     assert_true(o.rate.number == 0);
     options_deinit(&o);
@@ -278,7 +265,7 @@ static void test_rate_option_is_parsed(void **state)
     }
 }
 
-static void test_invocation_by_mount_is_detected(void **state)
+TEST(test_invocation_by_mount_is_detected)
 {
     static const struct {
         const char *line;
@@ -295,7 +282,6 @@ static void test_invocation_by_mount_is_detected(void **state)
         {"a:1 /m --foreground", false, false},
         {"a:1", false, false},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char *copy = strdup(cases[i].line), *words[32];
         int n = split(copy, words);
@@ -306,11 +292,10 @@ static void test_invocation_by_mount_is_detected(void **state)
     }
 }
 
-static void test_flags_differ_when_invoked_by_mount(void **state)
+TEST(test_flags_differ_when_invoked_by_mount)
 {
     char *words[] = {"mount.holdfast", "a:1", "/m", "-f", "-o", "rw", NULL}, *sentence;
     struct options o;
-    (void)state;
     assert_int_equal(options_parse(6, words, true, false, NULL, &o, &sentence), 0);
     assert_true(o.foreground && !o.fake && !o.background && o.guard == GUARD_NONE);
     options_deinit(&o);
@@ -330,10 +315,9 @@ static void test_flags_differ_when_invoked_by_mount(void **state)
     options_deinit(&o);
 }
 
-static void test_every_option_can_follow_a_path_in_a_file(void **state)
+TEST(test_every_option_can_follow_a_path_in_a_file)
 {
     struct buf names = BUF_INIT;
-    (void)state;
     options_add_names(&names);
     buf_add(&names, "", 1);
     for (char *rest = (char *)names.data + 1, *name; (name = strsep(&rest, " ")) != NULL;) {
@@ -343,22 +327,4 @@ static void test_every_option_can_follow_a_path_in_a_file(void **state)
         free(option);
     }
     buf_deinit(&names);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_option_can_follow_a_path_in_a_file),
-        cmocka_unit_test(test_protect_sets_only_defaults),
-        cmocka_unit_test(test_invocation_by_mount_is_detected),
-        cmocka_unit_test(test_flags_differ_when_invoked_by_mount),
-        cmocka_unit_test(test_omitted_options_get_their_defaults),
-        cmocka_unit_test(test_arguments_from_mount_are_parsed),
-        cmocka_unit_test(test_alternative_argument_forms_are_parsed),
-        cmocka_unit_test(test_invalid_options_are_rejected),
-        cmocka_unit_test(test_default_data_directory_depends_on_user_and_environment),
-        cmocka_unit_test(test_joined_paths_are_validated),
-        cmocka_unit_test(test_rate_option_is_parsed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

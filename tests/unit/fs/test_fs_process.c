@@ -1,10 +1,4 @@
 /* Unit tests of fs/sys/process.c, fs/sys/open_files.c and fs/core/owner_id.c, with real processes. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include <errno.h>
 #include <grp.h>
@@ -27,6 +21,7 @@
 #include "raftstore/base/proc.h"
 #include "raftstore/base/process_tree.h"
 #include "tests/unit/support/support.h"
+#include "tests/unit/support/test.h"
 
 static struct process_table *table;
 
@@ -81,11 +76,10 @@ static void reap(struct child c)
     assert_int_equal(waitpid(c.pid, NULL, 0), c.pid);
 }
 
-static void test_own_process_is_identified(void **state)
+TEST(test_own_process_is_identified, setup, teardown)
 {
     struct lineage l;
     struct process_id me = self();
-    (void)state;
     assert_true(me.pid == (uint32_t)getpid() && me.start > 0);
     assert_true(process_alive(table, me));
     assert_true(process_lineage(table, me, &l));
@@ -99,11 +93,10 @@ static void test_own_process_is_identified(void **state)
     assert_memory_equal(l.ids, again.ids, l.n * sizeof l.ids[0]);
 }
 
-static void test_unknown_process_is_not_found(void **state)
+TEST(test_unknown_process_is_not_found, setup, teardown)
 {
     struct lineage l = {.n = 5};
     struct process_id me = self();
-    (void)state;
     assert_int_equal(process_of_thread(table, 0).pid, 0);
     assert_int_equal(process_of_thread(table, 0x7ffffff0u).pid, 0);
     assert_false(process_lineage(table, (struct process_id){0, 0}, &l));
@@ -121,11 +114,10 @@ static void *thread_main(void *arg)
     return NULL;
 }
 
-static void test_thread_maps_to_its_process(void **state)
+TEST(test_thread_maps_to_its_process, setup, teardown)
 {
     pthread_t thread;
     struct process_id id = {0, 0};
-    (void)state;
     assert_int_equal(pthread_create(&thread, NULL, thread_main, &id), 0);
     assert_int_equal(pthread_join(thread, NULL), 0);
     assert_true(process_equal(id, self()));
@@ -141,11 +133,10 @@ static void *identify_repeatedly(void *arg)
     return NULL;
 }
 
-static void test_remembered_process_of_a_thread_is_verified(void **state)
+TEST(test_remembered_process_of_a_thread_is_verified, setup, teardown)
 {
     pthread_t thread;
     struct process_id ids[3];
-    (void)state;
     assert_int_equal(pthread_create(&thread, NULL, identify_repeatedly, ids), 0);
     assert_int_equal(pthread_join(thread, NULL), 0);
     assert_true(process_equal(ids[0], self()));
@@ -153,11 +144,10 @@ static void test_remembered_process_of_a_thread_is_verified(void **state)
     assert_int_equal(ids[2].pid, 0);
 }
 
-static void test_umask_is_read_once_for_each_request(void **state)
+TEST(test_umask_is_read_once_for_each_request)
 {
     uint32_t tid = (uint32_t)getpid();
     mode_t original = umask(027);
-    (void)state;
     proc_set_caller(tid);
     assert_int_equal(process_leader_of(tid), tid);
     (void)umask(077);
@@ -171,11 +161,10 @@ static void test_umask_is_read_once_for_each_request(void **state)
     assert_int_equal(open_files_umask(tid), original);
 }
 
-static void test_status_of_another_process_does_not_replace_the_callers(void **state)
+TEST(test_status_of_another_process_does_not_replace_the_callers)
 {
     uint32_t tid = (uint32_t)getpid();
     struct child c = spawn();
-    (void)state;
     proc_set_caller(tid);
     assert_int_equal(process_leader_of(tid), tid);
     assert_int_equal(process_leader_of((uint32_t)c.pid), c.pid);
@@ -185,12 +174,11 @@ static void test_status_of_another_process_does_not_replace_the_callers(void **s
     reap(c);
 }
 
-static void test_caller_is_identified_once_for_each_request(void **state)
+TEST(test_caller_is_identified_once_for_each_request, setup, teardown)
 {
     struct child c = spawn();
     uint32_t tid = (uint32_t)c.pid;
     struct lineage l, again;
-    (void)state;
     proc_set_caller(tid);
     assert_int_equal(process_identify(table, tid, &l), 0);
     reap(c);
@@ -206,12 +194,11 @@ static void test_caller_is_identified_once_for_each_request(void **state)
     proc_set_caller(0);
 }
 
-static void test_range_of_pids_has_exactly_its_processes(void **state)
+TEST(test_range_of_pids_has_exactly_its_processes)
 {
     struct child c = spawn();
     uint32_t pid = (uint32_t)c.pid;
     struct id_list l = {0};
-    (void)state;
     assert_int_equal(process_list_range(pid - 1, pid, SIZE_MAX, &l), 0);
     assert_true(l.n == 1 && l.ids[0] == pid);
     assert_int_equal(process_list_range(0, pid, 1, &l), 0);
@@ -225,11 +212,10 @@ static void test_range_of_pids_has_exactly_its_processes(void **state)
     reap(c);
 }
 
-static void test_pending_signals_are_current_during_a_request(void **state)
+TEST(test_pending_signals_are_current_during_a_request)
 {
     uint32_t tid = (uint32_t)getpid();
     sigset_t set;
-    (void)state;
     (void)sigemptyset(&set);
     (void)sigaddset(&set, SIGURG); /* Its default action is to ignore it. */
     assert_int_equal(pthread_sigmask(SIG_BLOCK, &set, NULL), 0);
@@ -241,13 +227,12 @@ static void test_pending_signals_are_current_during_a_request(void **state)
     assert_int_equal(pthread_sigmask(SIG_UNBLOCK, &set, NULL), 0);
 }
 
-static void test_groups_are_complete_or_unknown(void **state)
+TEST(test_groups_are_complete_or_unknown)
 {
     enum { MANY = 1000 };
     gid_t original[MANY], groups[MANY], found[MANY];
     uint32_t tid = (uint32_t)getpid();
     int n = getgroups(MANY, original);
-    (void)state;
     assert_int_equal(open_files_groups(0, MANY, found), -1);
     assert_int_equal(open_files_groups(0x7ffffff0u, MANY, found), -1);
     for (unsigned i = 0; i < MANY; i++)
@@ -276,12 +261,11 @@ static void *last_thread(void *arg)
 
 /* /proc shows a zombie when the main thread has exited, although the other threads still run.  Go
  * and Java programs can be in this state. */
-static void test_process_outlives_its_main_thread(void **state)
+TEST(test_process_outlives_its_main_thread, setup, teardown)
 {
     int report[2];
     uint32_t tid = 0;
     char path[64], text[64] = "";
-    (void)state;
     assert_int_equal(pipe(report), 0);
     pid_t pid = fork();
     if (pid == 0) {
@@ -314,12 +298,11 @@ static void test_process_outlives_its_main_thread(void **state)
     (void)close(report[1]);
 }
 
-static void test_process_exit_is_detected(void **state)
+TEST(test_process_exit_is_detected, setup, teardown)
 {
     struct child c = spawn();
     struct process_id id = process_of_thread(table, (uint32_t)c.pid);
     struct lineage l;
-    (void)state;
     assert_true(id.pid == (uint32_t)c.pid);
     assert_true(process_lineage(table, id, &l));
     assert_true(l.n >= 2 && process_equal(l.ids[1], self()));
@@ -374,11 +357,10 @@ static pid_t spawn_family(struct child *middle, bool new_session)
 
 /* This process adopts the grandchild when its parent dies.  The table must detect that, although it
  * has cached the old parent. */
-static void test_reparenting_is_detected(void **state)
+TEST(test_reparenting_is_detected, setup, teardown)
 {
     struct child middle;
     struct lineage l;
-    (void)state;
     assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 1), 0);
     pid_t pid = spawn_family(&middle, true);
     struct process_id id = process_of_thread(table, (uint32_t)pid);
@@ -398,11 +380,10 @@ static void test_reparenting_is_detected(void **state)
     assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 0), 0);
 }
 
-static void test_cached_caller_is_not_identified_after_its_exit(void **state)
+TEST(test_cached_caller_is_not_identified_after_its_exit, setup, teardown)
 {
     struct child middle;
     struct lineage l;
-    (void)state;
     assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 1), 0);
     pid_t pid = spawn_family(&middle, true);
     for (int i = 0; i < 2; i++) {
@@ -420,7 +401,7 @@ static void test_cached_caller_is_not_identified_after_its_exit(void **state)
 }
 
 /* holdfast-files(7) specifies which process inherits a lease. */
-static void test_lease_inheritance_rules(void **state)
+TEST(test_lease_inheritance_rules)
 {
     static const struct {
         struct process_job heir, ended;
@@ -440,18 +421,16 @@ static void test_lease_inheritance_rules(void **state)
         /* Groups outside the pid namespace are indistinguishable. */
         {{0, 0}, {0, 0}, PROCESS_ENDED_WELL, false},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
         if (process_inherits(cases[i].heir, cases[i].ended, cases[i].end) != cases[i].inherits)
             fail_msg("case %zu", i);
 }
 
-static void test_process_group_and_session_are_read(void **state)
+TEST(test_process_group_and_session_are_read, setup, teardown)
 {
     struct child c = spawn();
     struct process_job mine = process_job_of(self());
     struct process_job its = process_job_of((struct process_id){(uint32_t)c.pid, 1});
-    (void)state;
     assert_int_equal(mine.group, getpgrp());
     assert_int_equal(mine.session, getsid(0));
     assert_memory_equal(&mine, &its, sizeof mine);
@@ -461,7 +440,7 @@ static void test_process_group_and_session_are_read(void **state)
 }
 
 /* The result is checked before and after the child is reaped. */
-static void test_exit_is_distinguished_from_kill(void **state)
+TEST(test_exit_is_distinguished_from_kill, setup, teardown)
 {
     static const struct {
         int number, status;
@@ -471,7 +450,6 @@ static void test_exit_is_distinguished_from_kill(void **state)
         {0, 137, PROCESS_FAILED}, /* A shell's exit status for a killed command. */
         {SIGTERM, 0, PROCESS_KILLED}, {SIGKILL, 0, PROCESS_KILLED},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct child c = spawn_to_end(cases[i].status);
         struct process_id id = process_of_thread(table, (uint32_t)c.pid);
@@ -495,12 +473,11 @@ static void test_exit_is_distinguished_from_kill(void **state)
     }
 }
 
-static void test_more_processes_than_the_cache_holds(void **state)
+TEST(test_more_processes_than_the_cache_holds, setup, teardown)
 {
     enum { N = 300 };
     struct child children[N];
     struct process_id ids[N];
-    (void)state;
     for (int i = 0; i < N; i++) {
         children[i] = spawn();
         ids[i] = process_of_thread(table, (uint32_t)children[i].pid);
@@ -533,14 +510,13 @@ static struct process_id uncached_id(struct child c)
     return id;
 }
 
-static void test_processes_are_identified_and_signaled_without_free_descriptors(void **state)
+TEST(test_processes_are_identified_and_signaled_without_free_descriptors, setup, teardown)
 {
     struct lineage l;
     struct process_entry *entry;
     siginfo_t info;
     struct child c = spawn();
     struct process_id id = uncached_id(c), recycled = {id.pid, id.start + 1};
-    (void)state;
     int first_free = dup(c.fd);
     (void)close(first_free);
     rlim_t old = set_descriptor_limit((rlim_t)first_free);
@@ -559,13 +535,12 @@ static void test_processes_are_identified_and_signaled_without_free_descriptors(
 }
 
 /* With a limit of 0 even the spare descriptor is useless, and poll(2) fails too. */
-static void test_error_is_not_an_exit(void **state)
+TEST(test_error_is_not_an_exit, setup, teardown)
 {
     struct lineage l;
     struct process_entry *entry;
     struct child c = spawn();
     struct process_id id = process_of_thread(table, (uint32_t)c.pid);
-    (void)state;
     assert_int_equal(process_entry_get(table, id, &entry), 0);
     rlim_t old = set_descriptor_limit(0);
     assert_false(process_entry_ended(entry));
@@ -579,12 +554,11 @@ static void test_error_is_not_an_exit(void **state)
     process_entry_unref(entry);
 }
 
-static void test_provisional_id_matches_earlier_ids_but_authorizes_nothing(void **state)
+TEST(test_provisional_id_matches_earlier_ids_but_authorizes_nothing, setup, teardown)
 {
     struct process_id id = self();
     struct process_id in_exec = {id.pid, process_seen_now(id.pid).start | PROCESS_IN_EXEC};
     struct process_id later = {id.pid, process_ticks(in_exec) + 1};
-    (void)state;
     assert_true(process_equal(id, in_exec));
     assert_false(process_equal(later, in_exec));
     assert_false(successors_authorize(table, &id, 1, &(struct lineage){.n = 1, .ids = {in_exec}}));
@@ -593,12 +567,11 @@ static void test_provisional_id_matches_earlier_ids_but_authorizes_nothing(void 
     assert_true(process_alive(table, in_exec));
 }
 
-static void test_owner_id_round_trips(void **state)
+TEST(test_owner_id_round_trips)
 {
     struct owner_namer namer, other;
     struct process_id id = {4242, 81733}, parsed = {0, 0};
     struct buf text = BUF_INIT, text2 = BUF_INIT;
-    (void)state;
     owner_namer_init(&namer, "db1/x");
     assert_string_equal(namer.host, "db1_x");
     owner_format(&namer, id, 2, &text);
@@ -626,14 +599,13 @@ static void test_owner_id_round_trips(void **state)
     buf_deinit(&text);
 }
 
-static void test_malformed_owner_id_is_rejected(void **state)
+TEST(test_malformed_owner_id_is_rejected)
 {
     static const char *const rest[] = {
         "", "1", "1.", "1.2", ".2/x", "a.2/x", "1.b/x", "0.2/x", "-1.2/x", "99999999999.2/x",
     };
     struct owner_namer namer;
     struct process_id parsed;
-    (void)state;
     owner_namer_init(&namer, "h");
     for (size_t i = 0; i < sizeof rest / sizeof rest[0]; i++) {
         struct buf text = BUF_INIT;
@@ -643,39 +615,4 @@ static void test_malformed_owner_id_is_rejected(void **state)
     }
     assert_false(owner_parse(&namer, bytes_of(NULL, 0), &parsed));
     assert_false(owner_parse(&namer, bytes_str("alice"), &parsed));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_own_process_is_identified, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_unknown_process_is_not_found, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_thread_maps_to_its_process, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_remembered_process_of_a_thread_is_verified, setup,
-                                        teardown),
-        cmocka_unit_test(test_umask_is_read_once_for_each_request),
-        cmocka_unit_test(test_status_of_another_process_does_not_replace_the_callers),
-        cmocka_unit_test_setup_teardown(test_caller_is_identified_once_for_each_request, setup,
-                                        teardown),
-        cmocka_unit_test(test_range_of_pids_has_exactly_its_processes),
-        cmocka_unit_test(test_pending_signals_are_current_during_a_request),
-        cmocka_unit_test(test_groups_are_complete_or_unknown),
-        cmocka_unit_test_setup_teardown(test_process_outlives_its_main_thread, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_process_exit_is_detected, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_reparenting_is_detected, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_cached_caller_is_not_identified_after_its_exit, setup,
-                                        teardown),
-        cmocka_unit_test(test_lease_inheritance_rules),
-        cmocka_unit_test_setup_teardown(test_process_group_and_session_are_read, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_exit_is_distinguished_from_kill, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_more_processes_than_the_cache_holds, setup, teardown),
-        cmocka_unit_test_setup_teardown(
-            test_processes_are_identified_and_signaled_without_free_descriptors, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_error_is_not_an_exit, setup, teardown),
-        cmocka_unit_test_setup_teardown(
-            test_provisional_id_matches_earlier_ids_but_authorizes_nothing, setup, teardown),
-        cmocka_unit_test(test_owner_id_round_trips),
-        cmocka_unit_test(test_malformed_owner_id_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

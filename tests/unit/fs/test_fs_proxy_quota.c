@@ -1,13 +1,9 @@
 /* Limits on the connections to a mount's socket. */
 #include "fs/proxy/quota.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 /* Connect until a refusal, which must name `quota`.  Return: the number of connections. */
 static unsigned fill(struct proxy_quota *q, uid_t uid, const char *quota)
@@ -27,10 +23,9 @@ static void release(struct proxy_quota *q, uid_t uid, unsigned n)
         proxy_quota_release(q, uid);
 }
 
-static void test_one_user_gets_an_eighth_of_the_descriptors(void **state)
+TEST(test_one_user_gets_an_eighth_of_the_descriptors)
 {
     static const uint64_t cases[][2] = {{64, 8}, {1024, 128}, {8192, 1024}, {UINT64_MAX, 1024}};
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct proxy_quota q;
         proxy_quota_init(&q, cases[i][0]);
@@ -42,11 +37,10 @@ static void test_one_user_gets_an_eighth_of_the_descriptors(void **state)
     }
 }
 
-static void test_busy_users_leave_a_reserve(void **state)
+TEST(test_busy_users_leave_a_reserve)
 {
     static const unsigned expected[] = {128, 80, 8, 8, 8, 8, 8, 8, 0};
     struct proxy_quota q;
-    (void)state;
     proxy_quota_init(&q, 1024);
     for (int round = 0; round < 2; round++) {
         for (uid_t uid = 0; uid < 9; uid++) {
@@ -72,10 +66,9 @@ static unsigned count_frames(struct proxy_budget *all, struct proxy_budget *own,
     return n;
 }
 
-static void test_turn_admits_one_large_frame_and_a_few_small_ones_per_client(void **state)
+TEST(test_turn_admits_one_large_frame_and_a_few_small_ones_per_client)
 {
     struct proxy_budget all = {.turn = 1}, busy = {0}, other = {0};
-    (void)state;
     assert_int_equal(count_frames(&all, &busy, 65536), 1);
     assert_int_equal(count_frames(&all, &busy, 0), 0);
     assert_int_equal(count_frames(&all, &other, 65536), 0);
@@ -83,14 +76,4 @@ static void test_turn_admits_one_large_frame_and_a_few_small_ones_per_client(voi
     all = (struct proxy_budget){.turn = 2};
     assert_int_equal(count_frames(&all, &other, 0), 256);
     assert_int_equal(count_frames(&all, &busy, 32), 6);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_one_user_gets_an_eighth_of_the_descriptors),
-        cmocka_unit_test(test_busy_users_leave_a_reserve),
-        cmocka_unit_test(test_turn_admits_one_large_frame_and_a_few_small_ones_per_client),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,13 +2,10 @@
 #include "fs/file/handle.h"
 #include "fs/flock/request.h"
 #include "fs/recovery/reply_replay.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 static bool is_session_live;
 
@@ -52,18 +49,16 @@ static int error_with(struct lock_owner l, bool has_session)
     return error;
 }
 
-static void lock_that_is_still_held_is_granted(void **state)
+TEST(lock_that_is_still_held_is_granted)
 {
     struct lease lease = {.state = LEASE_LIVE};
-    (void)state;
     assert_int_equal(error_with((struct lock_owner){.number = 1}, true), 0);
     assert_int_equal(error_with((struct lock_owner){.number = 1, .adopted = &lease}, false), 0);
 }
 
-static void lock_that_was_lost_before_its_reply_times_out(void **state)
+TEST(lock_that_was_lost_before_its_reply_times_out)
 {
     struct lease lease = {.state = LEASE_ENDED};
-    (void)state;
     assert_int_equal(error_with((struct lock_owner){.number = 1, .adopted = &lease}, true),
                      ETIMEDOUT);
     assert_int_equal(error_with((struct lock_owner){.number = 1, .lost = true}, true), ETIMEDOUT);
@@ -71,20 +66,9 @@ static void lock_that_was_lost_before_its_reply_times_out(void **state)
     assert_int_equal(error_with((struct lock_owner){.number = 2}, true), ETIMEDOUT);
 }
 
-static void lost_grant_of_a_try_lock_on_a_files_mount_is_busy(void **state)
+TEST(lost_grant_of_a_try_lock_on_a_files_mount_is_busy)
 {
     struct handle h = {.has_tried_flock = true};
-    (void)state;
     assert_int_equal(error_with((struct lock_owner){.number = 1, .handle = &h}, false),
                      EWOULDBLOCK);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lost_grant_of_a_try_lock_on_a_files_mount_is_busy),
-        cmocka_unit_test(lock_that_is_still_held_is_granted),
-        cmocka_unit_test(lock_that_was_lost_before_its_reply_times_out),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,15 +4,12 @@
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 struct thing {
     struct saved saved;
@@ -70,13 +67,12 @@ static struct found look(struct saved_state *all, uint64_t refused)
     return f;
 }
 
-static void next_daemon_restores_saved_records(void **state)
+TEST(next_daemon_restores_saved_records)
 {
     struct saved_state all;
     struct thing a = {.number = 2, .seen = 10, .report = "a"};
     struct thing b = {.number = 3, .seen = 100, .report = "b"};
     uint64_t damaged = 0;
-    (void)state;
     begin(&all);
     saved_begin(&all, &a.saved, &type, 0);
     saved_begin(&all, &b.saved, &type, 0);
@@ -129,19 +125,9 @@ static void a_text(struct thing *t)
     t->report = "changed";
 }
 
-static void unmarked_change_is_detected(void **state)
+TEST(unmarked_change_is_detected)
 {
-    (void)state;
     assert_int_equal(end_of_write(nothing), 0);
     assert_true(WIFSIGNALED(end_of_write(a_number)));
     assert_true(WIFSIGNALED(end_of_write(a_text)));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(next_daemon_restores_saved_records),
-        cmocka_unit_test(unmarked_change_is_detected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

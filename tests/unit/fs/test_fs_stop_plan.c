@@ -2,24 +2,19 @@
 #include "fs/job/journal.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #define NOW_NS (100 * NS_PER_S)
 
 static const struct options term = {.lost_signal = SIGTERM, .grace_ms = 5000};
 
-static void test_late_plan_kills_before_the_next_grant(void **state)
+TEST(test_late_plan_kills_before_the_next_grant)
 {
     struct stop_cause cause = {
         .reason = LOSS_EXPIRED, .deadline_boot_ns = NOW_NS, .grace_ms = 5000};
-    (void)state;
     for (uint64_t late_s = 0; late_s < 10; late_s++) {
         struct stop_plan p = stop_plan(&term, cause, NOW_NS + late_s * NS_PER_S);
         assert_int_equal(p.signal, SIGTERM);
@@ -29,7 +24,7 @@ static void test_late_plan_kills_before_the_next_grant(void **state)
     }
 }
 
-static void test_cause_selects_the_signal(void **state)
+TEST(test_cause_selects_the_signal)
 {
     const struct options none = {0}, hup = {.lost_signal = SIGHUP},
                          freeze = {.lost_freeze = true, .grace_ms = 5000};
@@ -49,7 +44,6 @@ static void test_cause_selects_the_signal(void **state)
         {&freeze, {.reason = LOSS_EXPIRED, .may_resume = true}, SIGSTOP, false},
         {&freeze, {.reason = LOSS_BROKEN}, SIGKILL, true},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct stop_plan p = stop_plan(cases[i].options, cases[i].cause, NOW_NS);
         assert_int_equal(p.signal, cases[i].signal);
@@ -57,12 +51,11 @@ static void test_cause_selects_the_signal(void **state)
     }
 }
 
-static void test_reader_skips_unfinished_and_overwritten_orders(void **state)
+TEST(test_reader_skips_unfinished_and_overwritten_orders)
 {
     struct job_journal *j = xcalloc(1, sizeof *j);
     struct stop_order order;
     uint64_t position = 0;
-    (void)state;
     j->n_orders++; /* A writer has died after it reserved a slot. */
     journal_add_order(j, &(struct stop_order){.job = 7});
     assert_true(journal_next_order(j, &position, &order));
@@ -77,11 +70,10 @@ static void test_reader_skips_unfinished_and_overwritten_orders(void **state)
     free(j);
 }
 
-static void test_receipt_covers_one_process_and_event(void **state)
+TEST(test_receipt_covers_one_process_and_event)
 {
     struct job_journal *j = xcalloc(1, sizeof *j);
     const struct process_id process = {7, 70};
-    (void)state;
     journal_receipt(j, process, 1, NOW_NS)->until_boot_ns = STOP_NEVER;
     assert_false(journal_has_signaled(j, process));
     journal_receipt(j, process, 0, NOW_NS)->until_boot_ns = STOP_NEVER;
@@ -105,13 +97,12 @@ static bool outlasts_departure(struct stop_order order)
     return is_read;
 }
 
-static void test_departure_cancels_only_outdated_orders_for_its_holder(void **state)
+TEST(test_departure_cancels_only_outdated_orders_for_its_holder)
 {
     const struct stop_order outdated = {
         .process.pid = 7, .plan.event_boot_ns = NOW_NS, .role = ROLE_HOLDER};
     struct stop_order other_process = outdated, later_loss = outdated, member = outdated,
                       informed = outdated;
-    (void)state;
     other_process.process.pid = 8;
     later_loss.plan.event_boot_ns++;
     member.role = ROLE_MEMBER;
@@ -121,16 +112,4 @@ static void test_departure_cancels_only_outdated_orders_for_its_holder(void **st
     assert_true(outlasts_departure(later_loss));
     assert_true(outlasts_departure(member));
     assert_true(outlasts_departure(informed));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_late_plan_kills_before_the_next_grant),
-        cmocka_unit_test(test_cause_selects_the_signal),
-        cmocka_unit_test(test_reader_skips_unfinished_and_overwritten_orders),
-        cmocka_unit_test(test_receipt_covers_one_process_and_event),
-        cmocka_unit_test(test_departure_cancels_only_outdated_orders_for_its_holder),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

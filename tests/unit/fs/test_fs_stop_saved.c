@@ -1,12 +1,8 @@
 /* A pending search for a job keeps its facts when the supervisor or the next daemon takes it over. */
 #include "fs/job/internal.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #define HOLDER 4711u
 
@@ -40,23 +36,12 @@ static void check_restored_search(struct lock_job lock)
     free(journal);
 }
 
-static void test_restored_search_knows_that_other_holds_remain_valid(void **state)
+TEST(test_restored_search_knows_that_other_holds_remain_valid)
 {
-    (void)state;
     check_restored_search((struct lock_job){.token = 1, .is_lost_alone = true});
 }
 
-static void test_restored_search_knows_that_the_acquirer_has_closed(void **state)
+TEST(test_restored_search_knows_that_the_acquirer_has_closed)
 {
-    (void)state;
     check_restored_search((struct lock_job){.token = 2, .has_acquirer_closed = true});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_restored_search_knows_that_other_holds_remain_valid),
-        cmocka_unit_test(test_restored_search_knows_that_the_acquirer_has_closed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

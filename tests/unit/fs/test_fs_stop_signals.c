@@ -2,16 +2,12 @@
 #include "fs/job/internal.h"
 #include "raftstore/base/log.h"
 #include "raftstore/client/deadline.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <sys/param.h>
-
-#include <cmocka.h>
 
 #define PARENT       1u /* Its children have the following PIDs. */
 #define CHILDREN_MAX 20000u
@@ -143,24 +139,21 @@ static unsigned n_late(uint32_t n_early, uint64_t fork_after_ms, uint64_t n_a_se
     return n;
 }
 
-static void job_of_constant_size_gets_most_of_its_grace_period(void **state)
+TEST(job_of_constant_size_gets_most_of_its_grace_period)
 {
-    (void)state;
     assert_int_equal(n_late(2000, 0, 0), 0);
     assert_true(host.killed_ns[PARENT] > LOSS_NS + GRACE_MS * NS_PER_MS * 3 / 4);
 }
 
-static void child_that_starts_while_others_are_added_is_killed(void **state)
+TEST(child_that_starts_while_others_are_added_is_killed)
 {
-    (void)state;
     /* The job stays so small that its size does not move the time to kill. */
     for (uint64_t after_ms = 4680; after_ms < 4710; after_ms++)
         assert_int_equal(n_late(0, after_ms, 8000), 0);
 }
 
-static void job_that_grows_just_before_the_kill_ends_in_time(void **state)
+TEST(job_that_grows_just_before_the_kill_ends_in_time)
 {
-    (void)state;
     for (uint32_t n_early = 0; n_early <= 1000; n_early += 500) {
         for (uint64_t after_ms = 3300; after_ms < 4800; after_ms += 300)
             assert_int_equal(n_late(n_early, after_ms, 8000), 0);
@@ -174,12 +167,4 @@ static int log_only_errors(void **state)
     return 0;
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(job_of_constant_size_gets_most_of_its_grace_period),
-        cmocka_unit_test(child_that_starts_while_others_are_added_is_killed),
-        cmocka_unit_test(job_that_grows_just_before_the_kill_ends_in_time),
-    };
-    return cmocka_run_group_tests(tests, log_only_errors, NULL);
-}
+TEST_GROUP_FIXTURES(log_only_errors, NULL);

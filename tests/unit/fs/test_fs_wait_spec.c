@@ -1,14 +1,10 @@
 /* The names of wait directories. */
 #include "fs/config/wait_spec.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
-static void test_name_is_valid_only_if_its_time_and_option_are(void **state)
+TEST(test_name_is_valid_only_if_its_time_and_option_are)
 {
     /* The value -1 marks an invalid part. */
     static const struct {
@@ -36,7 +32,6 @@ static void test_name_is_valid_only_if_its_time_and_option_are(void **state)
                    {",shared=1", -1},
                    {",shared,limit=2", -1},
                    {",limit=2,shared", -1}};
-    (void)state;
     for (size_t i = 0; i < sizeof times / sizeof times[0]; i++) {
         for (size_t k = 0; k < sizeof options / sizeof options[0]; k++) {
             char name[64];
@@ -50,12 +45,4 @@ static void test_name_is_valid_only_if_its_time_and_option_are(void **state)
                          spec.is_shared == (k == 1)));
         }
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_name_is_valid_only_if_its_time_and_option_are),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,17 +1,13 @@
 /* The supervisor's verdicts on real child processes, with simulated time. */
 #include "fs/supervisor/watchdog.h"
 #include "raftstore/base/clock.h"
+#include "tests/unit/support/test.h"
 
 #include <poll.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #define BEGIN_NS    (100 * NS_PER_S)
 #define DEADLINE_NS (BEGIN_NS + 10 * NS_PER_S)
@@ -71,9 +67,8 @@ static enum watchdog_verdict await_verdict(struct watchdog *w)
     return verdict;
 }
 
-static void test_stopped_daemon_is_replaced_halfway(void **state)
+TEST(test_stopped_daemon_is_replaced_halfway, NULL, end_child)
 {
-    (void)state;
     start_child(false);
     stop_child();
     struct watchdog w = serving(watchdog_timeout_ms(DEADLINE_NS, BEGIN_NS));
@@ -83,10 +78,9 @@ static void test_stopped_daemon_is_replaced_halfway(void **state)
     assert_int_equal(check_times(&w, 1), WATCHDOG_STOPPED);
 }
 
-static void test_suspend_counts_as_one_check(void **state)
+TEST(test_suspend_counts_as_one_check, NULL, end_child)
 {
     uint64_t resumed_ns = BEGIN_NS + 3600 * NS_PER_S;
-    (void)state;
     start_child(false);
     stop_child();
     struct watchdog w = serving(5000);
@@ -96,63 +90,43 @@ static void test_suspend_counts_as_one_check(void **state)
     assert_int_equal(check_times(&w, WATCHDOG_CHECKS), WATCHDOG_STOPPED);
 }
 
-static void test_blocked_daemon_is_replaced(void **state)
+TEST(test_blocked_daemon_is_replaced, NULL, end_child)
 {
-    (void)state;
     start_child(false);
     struct watchdog w = serving(5000);
     assert_int_equal(await_verdict(&w), WATCHDOG_STUCK);
 }
 
-static void test_spinning_daemon_is_replaced(void **state)
+TEST(test_spinning_daemon_is_replaced, NULL, end_child)
 {
-    (void)state;
     start_child(true);
     struct watchdog w = serving(WATCHDOG_TIMEOUT_MIN_MS);
     assert_int_equal(await_verdict(&w), WATCHDOG_STUCK);
 }
 
 /* The daemon would need longer than the test runs to use CPU time for its whole timeout. */
-static void test_spinning_daemon_with_a_small_cpu_share_is_replaced(void **state)
+TEST(test_spinning_daemon_with_a_small_cpu_share_is_replaced, NULL, end_child)
 {
-    (void)state;
     start_child(true);
     struct watchdog w = serving(3600 * 1000);
     assert_int_equal(await_verdict(&w), WATCHDOG_STUCK);
 }
 
 /* The daemon has used less CPU time than a restart would cost, as on an overloaded machine. */
-static void test_slow_daemon_is_kept(void **state)
+TEST(test_slow_daemon_is_kept, NULL, end_child)
 {
-    (void)state;
     start_child(true);
     struct watchdog w = serving(5000);
     w.restore_cpu_ms = UINT32_MAX;
     assert_int_equal(check_times(&w, 100), WATCHDOG_OK);
 }
 
-static void test_restoring_daemon_is_replaced_only_if_stopped(void **state)
+TEST(test_restoring_daemon_is_replaced_only_if_stopped, NULL, end_child)
 {
     struct watchdog w;
-    (void)state;
     start_child(true);
     watchdog_start(&w, child, DEADLINE_NS, BEGIN_NS);
     assert_int_equal(check_times(&w, 100), WATCHDOG_OK);
     stop_child();
     assert_int_equal(check_times(&w, 1), WATCHDOG_STOPPED);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_stopped_daemon_is_replaced_halfway, end_child),
-        cmocka_unit_test_teardown(test_suspend_counts_as_one_check, end_child),
-        cmocka_unit_test_teardown(test_blocked_daemon_is_replaced, end_child),
-        cmocka_unit_test_teardown(test_spinning_daemon_is_replaced, end_child),
-        cmocka_unit_test_teardown(test_spinning_daemon_with_a_small_cpu_share_is_replaced,
-                                  end_child),
-        cmocka_unit_test_teardown(test_slow_daemon_is_kept, end_child),
-        cmocka_unit_test_teardown(test_restoring_daemon_is_replaced_only_if_stopped, end_child),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

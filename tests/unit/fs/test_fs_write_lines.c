@@ -1,11 +1,8 @@
 /* Tests that a line means the same however it is divided into writes, and that the work for a write
  * grows linearly with its size and stops at the limit. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/unit/support/test.h"
 
 static size_t n_examined; /* Bytes that the module has searched or classified. */
 
@@ -50,9 +47,8 @@ static void plan_repeated(const char *pattern, size_t size, struct write_plan *r
     free(data);
 }
 
-static void each_byte_is_examined_a_bounded_number_of_times(void **state)
+TEST(each_byte_is_examined_a_bounded_number_of_times)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++) {
         for (size_t size = 1600; size <= MIB; size *= 5) {
             struct write_plan plan;
@@ -64,9 +60,8 @@ static void each_byte_is_examined_a_bounded_number_of_times(void **state)
     }
 }
 
-static void oversized_write_fails(void **state)
+TEST(oversized_write_fails)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++) {
         struct write_plan plan;
         plan_repeated(patterns[i], WRITE_BYTES_MAX + 1, &plan);
@@ -75,22 +70,20 @@ static void oversized_write_fails(void **state)
     }
 }
 
-static void largest_write_of_commands_is_accepted(void **state)
+TEST(largest_write_of_commands_is_accepted)
 {
     struct write_plan plan;
-    (void)state;
     plan_repeated("keep\n", WRITE_BYTES_MAX, &plan);
     assert_int_equal(plan.error, 0);
     assert_int_equal(plan.n_steps, 1);
     write_plan_deinit(&plan);
 }
 
-static void most_steps_with_the_longest_notes_are_accepted(void **state)
+TEST(most_steps_with_the_longest_notes_are_accepted)
 {
     static const char command[] = "\r\nrenew 29d23h59m59s 18446744073709551615\r\n";
     char pair[LOCK_NOTE_BYTES_MAX + sizeof command];
     struct write_plan plan;
-    (void)state;
     memset(pair, 'x', LOCK_NOTE_BYTES_MAX);
     memcpy(pair + LOCK_NOTE_BYTES_MAX, command, sizeof command);
     plan_repeated(pair, strlen(pair) * WRITE_STEPS_MAX / 2, &plan);
@@ -150,54 +143,35 @@ static void check_divisions(const char *text, unsigned verbs, uint64_t ttl_ms, c
     }
 }
 
-static void command_word_after_a_blank_in_a_note_is_text(void **state)
+TEST(command_word_after_a_blank_in_a_note_is_text)
 {
-    (void)state;
     check_divisions("build release\n", 0, 0, "build release");
     check_divisions("re\trelease 7\n", 0, 0, "re\trelease 7");
     check_divisions("a  keep keep\n", 0, 0, "a  keep keep");
     check_divisions("7 renew 9s\r\n", 0, 0, "7 renew 9s");
 }
 
-static void whole_line_is_a_command(void **state)
+TEST(whole_line_is_a_command)
 {
-    (void)state;
     check_divisions("47\nrelease\n", 1u << COMMAND_RELEASE, 0, "47");
     check_divisions("a \n release\n", 1u << COMMAND_RELEASE, 0, "a ");
     check_divisions(" renew |90s\n", 1u << COMMAND_RENEW, 90000, "");
 }
 
-static void text_after_a_command_and_a_blank_is_a_note(void **state)
+TEST(text_after_a_command_and_a_blank_is_a_note)
 {
-    (void)state;
     check_divisions("renew |9s |my note\n", 1u << COMMAND_RENEW, 9000, "my note");
     check_divisions("renew |ready\n", 1u << COMMAND_RENEW, 0, "ready");
     check_divisions("keep |a release\n", 1u << COMMAND_KEEP, 0, "a release");
 }
 
-static void command_word_at_the_end_of_a_long_line_is_text(void **state)
+TEST(command_word_at_the_end_of_a_long_line_is_text)
 {
     struct effect e = {0};
-    (void)state;
     for (unsigned i = 0; i < OPEN_MAX; i++) {
         write_piece(&e, bytes_str("word "));
         write_piece(&e, bytes_str("release"));
     }
     assert_int_equal(e.verbs, 0);
     write_plan_deinit(&e.last);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_byte_is_examined_a_bounded_number_of_times),
-        cmocka_unit_test(oversized_write_fails),
-        cmocka_unit_test(command_word_after_a_blank_in_a_note_is_text),
-        cmocka_unit_test(whole_line_is_a_command),
-        cmocka_unit_test(text_after_a_command_and_a_blank_is_a_note),
-        cmocka_unit_test(command_word_at_the_end_of_a_long_line_is_text),
-        cmocka_unit_test(largest_write_of_commands_is_accepted),
-        cmocka_unit_test(most_steps_with_the_longest_notes_are_accepted),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

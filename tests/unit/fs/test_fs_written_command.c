@@ -1,17 +1,12 @@
 /* Unit tests of fs/command/write_command.c and raftstore/base/duration.c. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include <errno.h>
 
 #include "fs/command/write_command.h"
 #include "raftstore/base/duration.h"
+#include "tests/unit/support/test.h"
 
-static void test_written_commands_are_parsed(void **state)
+TEST(test_written_commands_are_parsed)
 {
     static const struct {
         const char *text;
@@ -54,7 +49,6 @@ static void test_written_commands_are_parsed(void **state)
         {"renewal of vows", 0, COMMAND_NOTE, 0, 0},
         {"4711\n", 0, COMMAND_NOTE, 0, 0},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct written_command c = {0};
         print_message("'%s'\n", rows[i].text);
@@ -75,11 +69,10 @@ static void assert_note(struct bytes text, struct bytes note)
     assert_true(bytes_equal(c.note, note));
 }
 
-static void test_notes_are_parsed(void **state)
+TEST(test_notes_are_parsed)
 {
     char long_text[258];
     struct written_command c;
-    (void)state;
     assert_note(bytes_str(""), bytes_str(""));
     assert_note(bytes_str("\n"), bytes_str(""));
     assert_note(bytes_str("\n\n"), bytes_str("\n"));
@@ -92,10 +85,9 @@ static void test_notes_are_parsed(void **state)
     assert_note(bytes_of(long_text, 257), bytes_of(long_text, 256));
 }
 
-static void test_duration_without_a_unit_means_seconds_if_allowed(void **state)
+TEST(test_duration_without_a_unit_means_seconds_if_allowed)
 {
     uint64_t ms = 1;
-    (void)state;
     assert_int_equal(duration_parse(bytes_str("30"), true, &ms), 0);
     assert_true(ms == 30000);
     assert_int_equal(duration_parse(bytes_str("30"), false, &ms), -EINVAL);
@@ -103,14 +95,4 @@ static void test_duration_without_a_unit_means_seconds_if_allowed(void **state)
     assert_int_equal(duration_parse(bytes_str("s"), true, &ms), -EINVAL);
     assert_int_equal(duration_parse(bytes_str("1.5s"), true, &ms), -EINVAL);
     assert_true(ms == 30000); /* Untouched by failures. */
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_written_commands_are_parsed),
-        cmocka_unit_test(test_notes_are_parsed),
-        cmocka_unit_test(test_duration_without_a_unit_means_seconds_if_allowed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 /* Tests the detection of callers that try one name after another, as mkstemp(3) does. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "fs/core/mkstemp_guard.h"
+#include "tests/unit/support/test.h"
 
 #include <stdio.h>
 
@@ -17,10 +12,9 @@ static bool refuse(struct mkstemp_guard *s, uint32_t thread, unsigned name)
     return mkstemp_guard_count(s, thread, path);
 }
 
-static void test_guard_triggers_at_the_name_limit(void **state)
+TEST(test_guard_triggers_at_the_name_limit)
 {
     struct mkstemp_guard s = {0};
-    (void)state;
     for (unsigned round = 0; round < 3; round++)
         for (unsigned i = 1; i <= MKSTEMP_GUARD_NAMES_MAX; i++) {
             assert_int_equal(refuse(&s, 7, i), i == MKSTEMP_GUARD_NAMES_MAX);
@@ -28,30 +22,18 @@ static void test_guard_triggers_at_the_name_limit(void **state)
         }
 }
 
-static void test_repeated_names_do_not_trigger_the_guard(void **state)
+TEST(test_repeated_names_do_not_trigger_the_guard)
 {
     struct mkstemp_guard s = {0};
-    (void)state;
     for (unsigned i = 0; i < 10 * MKSTEMP_GUARD_NAMES_MAX; i++)
         assert_false(refuse(&s, 7, i % (MKSTEMP_GUARD_NAMES_MAX - 1)));
 }
 
-static void test_slot_collision_resets_the_count(void **state)
+TEST(test_slot_collision_resets_the_count)
 {
     struct mkstemp_guard s = {0};
-    (void)state;
     for (unsigned i = 1; i < MKSTEMP_GUARD_NAMES_MAX; i++)
         assert_false(refuse(&s, 7, i));
     assert_false(refuse(&s, 7 + MKSTEMP_GUARD_THREADS, MKSTEMP_GUARD_NAMES_MAX));
     assert_false(refuse(&s, 7, MKSTEMP_GUARD_NAMES_MAX));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_guard_triggers_at_the_name_limit),
-        cmocka_unit_test(test_repeated_names_do_not_trigger_the_guard),
-        cmocka_unit_test(test_slot_collision_resets_the_count),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

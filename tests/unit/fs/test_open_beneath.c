@@ -1,13 +1,8 @@
 /* Tests that both implementations of open_beneath() stay below their root and on its mount. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "fs/sys/open_beneath.h"
 #include "tests/unit/support/support.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -68,15 +63,13 @@ static void check(int (*open_directory)(int root, const char *path))
     assert_int_equal(close(system_root), 0);
 }
 
-static void default_method_cannot_escape_the_root(void **state)
+TEST(default_method_cannot_escape_the_root)
 {
-    (void)state;
     check(open_beneath);
 }
 
-static void fallback_walk_cannot_escape_the_root(void **state)
+TEST(fallback_walk_cannot_escape_the_root)
 {
-    (void)state;
     struct statx st;
     assert_int_equal(statx(root, "", AT_EMPTY_PATH, STATX_MNT_ID, &st), 0);
     if (st.stx_mnt_id == 0) {
@@ -86,11 +79,4 @@ static void fallback_walk_cannot_escape_the_root(void **state)
     check(open_beneath_by_walk);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(default_method_cannot_escape_the_root),
-        cmocka_unit_test(fallback_walk_cannot_escape_the_root),
-    };
-    return cmocka_run_group_tests(tests, create_tree, remove_tree);
-}
+TEST_GROUP_FIXTURES(create_tree, remove_tree);

@@ -1,13 +1,8 @@
 /* Tests which requests an ordinary user may send through a mount's proxy socket. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "fs/proxy/permissions.h"
 #include "raftstore/wire/pack.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -16,10 +11,9 @@
 static gid_t groups[] = {50, 60};
 static const struct access_user user = {.uid = 1000, .gid = 100, .groups = groups, .n_groups = 2};
 
-static void mode_bits_are_checked_as_in_the_kernel(void **state)
+TEST(mode_bits_are_checked_as_in_the_kernel)
 {
     const struct access_user root = {0};
-    (void)state;
     assert_true(user_access_allowed(&user, 1000, 1, 0700, 7));
     assert_false(
         user_access_allowed(&user, 1000, 100, 0077, 1)); /* The first matching class decides. */
@@ -61,13 +55,12 @@ verdict_for(const char *name, uint64_t ttl_ms, struct proxy_fact directory, stru
     return proxy_authorize_command(&user, &facts, &c, &why);
 }
 
-static void locking_requires_permission_to_create_or_open_the_file(void **state)
+TEST(locking_requires_permission_to_create_or_open_the_file)
 {
     const struct proxy_fact nothing = {.path = "d/x"};
     const struct proxy_fact readable = {.path = "d/x", .exists = true, .perm = 0644};
     const struct proxy_fact secret = {.path = "d/x", .exists = true, .perm = 0600};
     struct proxy_fact unknown = DIRECTORY("d", 1000, 0755);
-    (void)state;
     assert_int_equal(verdict_for("d/x", 0, (struct proxy_fact)DIRECTORY("d", 1000, 0755), nothing),
                      PROXY_ALLOW);
     assert_int_equal(verdict_for("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755), nothing),
@@ -101,11 +94,10 @@ static void locking_requires_permission_to_create_or_open_the_file(void **state)
 
 /* A tree lock blocks other users' files. If users cannot remove each other's files in a
  * directory, only its owner may lock the tree. */
-static void tree_lock_requires_control_of_the_directory(void **state)
+TEST(tree_lock_requires_control_of_the_directory)
 {
     const struct proxy_fact nothing = {.path = "d/.holdfast"};
     const struct proxy_fact held = {.path = "d/.holdfast", .exists = true, .perm = 0666};
-    (void)state;
     assert_int_equal(
         verdict_for("d/.holdfast", 0, (struct proxy_fact)DIRECTORY("d", 1000, 01777), nothing),
         PROXY_ALLOW);
@@ -123,7 +115,7 @@ static void tree_lock_requires_control_of_the_directory(void **state)
         PROXY_DENY);
 }
 
-static void user_cannot_act_as_another_users_lock_owner(void **state)
+TEST(user_cannot_act_as_another_users_lock_owner)
 {
     static const struct {
         const char *owner;
@@ -135,7 +127,6 @@ static void user_cannot_act_as_another_users_lock_owner(void **state)
     };
     struct proxy_lookups questions;
     ProtobufCBinaryData path;
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         Hf__Command c = acquire(&path, "x", cases[i].owner);
         bool asked = false;
@@ -157,14 +148,13 @@ static void user_cannot_act_as_another_users_lock_owner(void **state)
 
 /* ---- Held locks --------------------------------------------------------------------------- */
 
-static void user_can_release_only_own_locks(void **state)
+TEST(user_can_release_only_own_locks)
 {
     struct proxy_fact list[] = {{.path = "x", .question = PROXY_LOOKUP_HOLD, .has_match = true}};
     const struct proxy_facts facts = {list, 1};
     const char *why;
     ProtobufCBinaryData path;
     Hf__Command c = acquire(&path, "x", "");
-    (void)state;
     c.op = LOCK_OP_RELEASE;
     c.token = 7;
     assert_int_equal(proxy_authorize_command(&user, &facts, &c, &why), PROXY_DENY);
@@ -179,11 +169,10 @@ static void user_can_release_only_own_locks(void **state)
     assert_true(c.owner.len > 0);
 }
 
-static void other_operations_are_denied(void **state)
+TEST(other_operations_are_denied)
 {
     const char *why;
     ProtobufCBinaryData path;
-    (void)state;
     for (uint32_t op = 0; op < 40; op++) {
         Hf__Command c = acquire(&path, "x", "me");
         bool offered = op >= LOCK_OP_SESSION_OPEN && op <= LOCK_OP_NOTE;
@@ -200,14 +189,13 @@ static void other_operations_are_denied(void **state)
     assert_false(proxy_allows_command(&c, &why));
 }
 
-static void commands_with_file_ids_are_refused(void **state)
+TEST(commands_with_file_ids_are_refused)
 {
     const uint32_t flags[] = {LOCK_F_OR_NAME, LOCK_F_REMOVED, LOCK_F_CREATE, LOCK_F_SAME_TIME};
     const char *why;
     ProtobufCBinaryData path;
     Hf__Command c = acquire(&path, "x", "me");
     uint64_t *ids[] = {&c.parent_id, &c.parent2_id, &c.file_id, &c.replaced_token};
-    (void)state;
     for (size_t i = 0; i < 4; i++) {
         *ids[i] = 1;
         assert_false(proxy_allows_command(&c, &why));
@@ -231,22 +219,20 @@ static void commands_with_file_ids_are_refused(void **state)
         assert_false(proxy_allows_query(&refused[i]));
 }
 
-static void ancestor_walk_stops_at_a_leading_slash(void **state)
+TEST(ancestor_walk_stops_at_a_leading_slash)
 {
     static struct proxy_lookups questions;
     Hf__Query q = HF__QUERY__INIT;
-    (void)state;
     q.what = HF__QUERY__WHAT__SHOW;
     q.path = pack_binary(bytes_str("/removed/5"));
     proxy_lookups_for_query(&q, &questions);
     assert_int_equal(questions.n, 1); /* The root. */
 }
 
-static void paths_and_owners_beyond_the_limits_do_not_fit(void **state)
+TEST(paths_and_owners_beyond_the_limits_do_not_fit)
 {
     char text[LOCK_PATH_BYTES_MAX + 1];
     ProtobufCBinaryData path;
-    (void)state;
     memset(text, 'a', sizeof text);
     assert_true(proxy_path_fits(bytes_of(text, LOCK_PATH_BYTES_MAX)));
     assert_false(proxy_path_fits(bytes_of(text, LOCK_PATH_BYTES_MAX + 1)));
@@ -260,14 +246,13 @@ static void paths_and_owners_beyond_the_limits_do_not_fit(void **state)
     assert_false(proxy_command_fits(&c));
 }
 
-static void each_directory_of_a_pool_is_looked_up_once_and_checked(void **state)
+TEST(each_directory_of_a_pool_is_looked_up_once_and_checked)
 {
     static struct proxy_lookups lookups;
     static struct proxy_fact list[PROXY_FACTS_MAX];
     char names[LOCK_POOL_MAX][16];
     ProtobufCBinaryData paths[LOCK_POOL_MAX];
     const char *why;
-    (void)state;
     Hf__Command c = acquire(paths, "", "owner");
     for (c.n_paths = 0; c.n_paths < LOCK_POOL_MAX; c.n_paths++) {
         (void)snprintf(names[c.n_paths], sizeof names[0], "d/%zu/x", 100 - c.n_paths);
@@ -292,10 +277,9 @@ static void each_directory_of_a_pool_is_looked_up_once_and_checked(void **state)
         free(list[i].path);
 }
 
-static void frame_with_too_many_fields_does_not_fit(void **state)
+TEST(frame_with_too_many_fields_does_not_fit)
 {
     struct buf frame = BUF_INIT;
-    (void)state;
     buf_add(&frame, "\x08\x81\x01", 3); /* The ID. */
     for (unsigned n = 1; n < PROXY_FRAME_FIELDS_MAX; n++)
         buf_add(&frame, "\x22\x02\x08\x01", 4); /* A query. */
@@ -304,22 +288,4 @@ static void frame_with_too_many_fields_does_not_fit(void **state)
     buf_add(&frame, "\x22\x00", 2);
     assert_false(proxy_frame_fits(buf_bytes(&frame)));
     buf_deinit(&frame);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(mode_bits_are_checked_as_in_the_kernel),
-        cmocka_unit_test(commands_with_file_ids_are_refused),
-        cmocka_unit_test(ancestor_walk_stops_at_a_leading_slash),
-        cmocka_unit_test(locking_requires_permission_to_create_or_open_the_file),
-        cmocka_unit_test(tree_lock_requires_control_of_the_directory),
-        cmocka_unit_test(user_cannot_act_as_another_users_lock_owner),
-        cmocka_unit_test(user_can_release_only_own_locks),
-        cmocka_unit_test(other_operations_are_denied),
-        cmocka_unit_test(paths_and_owners_beyond_the_limits_do_not_fit),
-        cmocka_unit_test(frame_with_too_many_fields_does_not_fit),
-        cmocka_unit_test(each_directory_of_a_pool_is_looked_up_once_and_checked),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,16 +1,11 @@
 /* Tests that the lock table, the mount, the gateway and the CLI accept and reject the same lock
  * names. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "fs/inode/path.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/lock/lock.h"
+#include "tests/unit/support/test.h"
 #include "tools/cli/core/cli.h"
 #include "tools/gateway/codec/lock_id.h"
 
@@ -138,19 +133,17 @@ static void expect(struct bytes name, enum lock_name_fault fault)
 
 /* ---- Tests ------------------------------------------------------------------------------- */
 
-static void all_interfaces_accept_the_same_names(void **state)
+TEST(all_interfaces_accept_the_same_names)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         size_t size = cases[i].size != 0 ? cases[i].size : strlen(cases[i].name);
         expect(bytes_of(cases[i].name, size), cases[i].fault);
     }
 }
 
-static void all_interfaces_have_the_same_limits(void **state)
+TEST(all_interfaces_have_the_same_limits)
 {
     char name[LOCK_PATH_BYTES_MAX + 1];
-    (void)state;
     memset(name, 'x', sizeof name);
     expect(bytes_of(name, LOCK_COMPONENT_BYTES_MAX), LOCK_NAME_FINE);
     expect(bytes_of(name, LOCK_COMPONENT_BYTES_MAX + 1), LOCK_NAME_COMPONENT_TOO_LONG);
@@ -161,27 +154,16 @@ static void all_interfaces_have_the_same_limits(void **state)
     expect(bytes_of(name, LOCK_PATH_BYTES_MAX + 1), LOCK_NAME_TOO_LONG);
 }
 
-static void two_names_share_directories(void **state)
+TEST(two_names_share_directories)
 {
     static const struct {
         const char *a, *b;
         size_t size;
     } pairs[] = {{"a", "a", 0},       {"a/x", "a/y", 1},     {"a/x", "ab/x", 0},
                  {"a/b/x", "a/b", 1}, {"a/b/x", "a/b/x", 3}, {"a/b/.holdfast", "a/b/c/x", 3}};
-    (void)state;
     for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {
         struct bytes a = bytes_str(pairs[i].a), b = bytes_str(pairs[i].b);
         assert_int_equal(lock_name_common(a, b), pairs[i].size);
         assert_int_equal(lock_name_common(b, a), pairs[i].size);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(all_interfaces_accept_the_same_names),
-        cmocka_unit_test(all_interfaces_have_the_same_limits),
-        cmocka_unit_test(two_names_share_directories),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

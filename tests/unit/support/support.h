@@ -1,10 +1,12 @@
-/* Small helpers for cmocka tests.  Include this file after <cmocka.h>. */
+/* Small helpers for cmocka tests. */
 #ifndef HOLDFAST_TESTS_SUPPORT_H
 #define HOLDFAST_TESTS_SUPPORT_H
 
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+
+#include "tests/unit/support/test.h"
 
 /* Skip the current test function and print the line that tests/run collects. */
 #define SKIP(reason)                                                                               \

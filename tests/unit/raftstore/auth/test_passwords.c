@@ -1,14 +1,9 @@
 /* Tests the password file and the verification of a request's credentials. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "raftstore/auth/passwords.h"
 #include "raftstore/base/random.h"
 #include "tests/unit/support/support.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -52,11 +47,10 @@ static bool matches(const struct passwords *p, const char *name, const char *pas
     return passwords_match(p, bytes_str(name), bytes_str(password));
 }
 
-static void test_only_listed_credentials_match(void **state)
+TEST(test_only_listed_credentials_match)
 {
     struct passwords *p = parsed("\xEF\xBB\xBF# a comment: with a colon\r\n\r\nfleet:" OLD
                                  "\r\nfleet:" NEW "\r\nci:" OLD "x");
-    (void)state;
     assert_true(matches(p, "fleet", OLD));
     assert_true(matches(p, "fleet", NEW));
     assert_true(matches(p, "ci", OLD "x"));
@@ -70,10 +64,9 @@ static void test_only_listed_credentials_match(void **state)
     passwords_free(NULL);
 }
 
-static void test_whitespace_is_trimmed_and_punctuation_is_kept(void **state)
+TEST(test_whitespace_is_trimmed_and_punctuation_is_kept)
 {
     struct passwords *p = parsed(" \t\n  # comment\n a:" OLD " \t\nb:$ecret$" OLD "\nc:{x}" OLD);
-    (void)state;
     assert_true(matches(p, "a", OLD));
     assert_true(matches(p, "b", "$ecret$" OLD));
     assert_true(matches(p, "c", "{x}" OLD));
@@ -91,11 +84,10 @@ static bool verifies(struct passwords *p, const char *name, const char *password
     return is_valid;
 }
 
-static void test_bcrypt_and_sha_crypt_hashes_are_verified(void **state)
+TEST(test_bcrypt_and_sha_crypt_hashes_are_verified)
 {
     static const char *const lines[][2] = {{"a", BCRYPT}, {"b", SHA256}, {"c", SHA512}};
     struct passwords *p = parsed("a:" BCRYPT "\nb:" SHA256 " \nc:" SHA512 "\nd:" OLD);
-    (void)state;
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
         assert_false(matches(p, lines[i][0], SECRET));
         assert_false(verifies(p, lines[i][0], lines[i][1]));
@@ -117,7 +109,7 @@ static void test_bcrypt_and_sha_crypt_hashes_are_verified(void **state)
     passwords_free(p);
 }
 
-static void test_invalid_file_is_rejected_with_the_cause(void **state)
+TEST(test_invalid_file_is_rejected_with_the_cause)
 {
     static const struct {
         const char *text, *why;
@@ -145,7 +137,6 @@ static void test_invalid_file_is_rejected_with_the_cause(void **state)
         {"\xC3\xA4:" OLD "\n", "ASCII"},
         {"a:" OLD "\x01\n", "ASCII"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct passwords *p = NULL;
         char *sentence = NULL;
@@ -157,12 +148,11 @@ static void test_invalid_file_is_rejected_with_the_cause(void **state)
     }
 }
 
-static void test_world_readable_file_is_rejected(void **state)
+TEST(test_world_readable_file_is_rejected)
 {
     char path[64];
     char *sentence = NULL;
     struct passwords *p = NULL;
-    (void)state;
     (void)snprintf(path, sizeof path, "/tmp/holdfast-passwords-%d", (int)getpid());
     assert_int_equal(passwords_load(path, false, &p, &sentence), -EINVAL);
     assert_string_equal(sentence, "No such file or directory");
@@ -182,10 +172,9 @@ static void test_world_readable_file_is_rejected(void **state)
     assert_int_equal(unlink(path), 0);
 }
 
-static void test_empty_file_is_accepted_only_on_request(void **state)
+TEST(test_empty_file_is_accepted_only_on_request)
 {
     static const char *const texts[] = {"", "# nothing\n", "\xEF\xBB\xBF\r\n"};
-    (void)state;
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         char path[] = "/tmp/holdfast-passwords-XXXXXX", *sentence = NULL;
         struct passwords *p = NULL;
@@ -217,9 +206,8 @@ static void check_sent(const char *header, const char *name, const char *passwor
     passwords_forget(&text);
 }
 
-static void test_basic_authorization_header_is_parsed(void **state)
+TEST(test_basic_authorization_header_is_parsed)
 {
-    (void)state;
     check_sent("Basic QWxhZGRpbjpvcGVuIHNlc2FtZQ==", "Aladdin", "open sesame"); /* RFC 7617, 2. */
     check_sent("basic   YTpiOmM=  ", "a", "b:c");
     check_sent("Basic Og==", "", "");
@@ -233,11 +221,10 @@ static void test_basic_authorization_header_is_parsed(void **state)
 }
 
 /* Random files and headers must neither crash the parser nor yield valid credentials. */
-static void test_random_input_never_authenticates(void **state)
+TEST(test_random_input_never_authenticates)
 {
     static const char signs[] = "ab:#\n\r \t\x80\xFF" OLD;
     struct random random = {7};
-    (void)state;
     for (unsigned i = 0; i < 20000; i++) {
         char text[100];
         struct passwords *p = NULL;
@@ -260,19 +247,4 @@ static void test_random_input_never_authenticates(void **state)
         passwords_forget(&sent);
         buf_deinit(&header);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_only_listed_credentials_match),
-        cmocka_unit_test(test_invalid_file_is_rejected_with_the_cause),
-        cmocka_unit_test(test_basic_authorization_header_is_parsed),
-        cmocka_unit_test(test_world_readable_file_is_rejected),
-        cmocka_unit_test(test_empty_file_is_accepted_only_on_request),
-        cmocka_unit_test(test_random_input_never_authenticates),
-        cmocka_unit_test(test_bcrypt_and_sha_crypt_hashes_are_verified),
-        cmocka_unit_test(test_whitespace_is_trimmed_and_punctuation_is_kept),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

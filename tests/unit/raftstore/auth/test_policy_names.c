@@ -1,13 +1,8 @@
 /* Tests names in policies: canonically equivalent spellings, and warnings about likely mistakes. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "raftstore/auth/policy_rights.h"
 #include "raftstore/auth/unicode.h"
+#include "tests/unit/support/test.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -37,10 +32,9 @@ static bool may(const struct policy *policy, const struct policy_subject *subjec
     return allowed;
 }
 
-static void test_deny_rule_matches_all_equivalent_spellings(void **state)
+TEST(test_deny_rule_matches_all_equivalent_spellings)
 {
     const struct policy_subject someone = {.name = "x"};
-    (void)state;
     for (size_t i = 0; i < sizeof le / sizeof le[0]; i++) {
         char *text = xasprintf(
             "{\"version\":1,\"roles\":{\"r\":{\"allow\":[{\"verbs\":[\"read\"],\"paths\":[\"/\"]}],"
@@ -67,9 +61,8 @@ static void test_deny_rule_matches_all_equivalent_spellings(void **state)
 }
 
 /* Try each length and each position of the non-ASCII byte. */
-static void test_non_ascii_byte_is_detected_at_any_offset(void **state)
+TEST(test_non_ascii_byte_is_detected_at_any_offset)
 {
-    (void)state;
     for (size_t n = 0; n <= 33; n++) {
         char name[33];
         memset(name, 'a', sizeof name);
@@ -83,21 +76,20 @@ static void test_non_ascii_byte_is_detected_at_any_offset(void **state)
 }
 
 /* KELVIN SIGN is canonically equivalent to the ASCII letter K. */
-static void test_ascii_rule_matches_its_unicode_equivalent(void **state)
+TEST(test_ascii_rule_matches_its_unicode_equivalent)
 {
     const struct policy_subject someone = {.name = "x"};
     struct policy *policy = parse(
         "{\"version\":1,\"roles\":{\"r\":{\"allow\":[{\"verbs\":[\"read\"],\"paths\":[\"/\"]}],"
         "\"deny\":[{\"verbs\":[\"read\"],\"paths\":[\"/K\"]}]}},"
         "\"bindings\":[{\"subject\":\"*\",\"roles\":[\"r\"]}]}");
-    (void)state;
     assert_false(may(policy, &someone, "K"));
     assert_false(may(policy, &someone, "\u212a"));
     assert_true(may(policy, &someone, "k"));
     policy_free(policy);
 }
 
-static void test_subjects_and_roles_match_in_nfc_and_nfd(void **state)
+TEST(test_subjects_and_roles_match_in_nfc_and_nfd)
 {
     static const char *const composed[] = {"r-" CAFE_NFC}, *const apart[] = {"r-" CAFE_NFD};
     static const struct policy_subject subjects[] = {
@@ -107,7 +99,6 @@ static void test_subjects_and_roles_match_in_nfc_and_nfd(void **state)
         {POLICY_TOKEN, "x", apart, 1},
     };
     static const char *const spelt[] = {CAFE_NFC, CAFE_NFD};
-    (void)state;
     for (int i = 0; i < 4; i++) {
         const char *role = spelt[i & 1], *subject = spelt[i >> 1];
         char *text = xasprintf("{\"version\":1,\"roles\":{\"all\":{\"allow\":[{\"verbs\":[\"read\"]"
@@ -128,7 +119,7 @@ static void test_subjects_and_roles_match_in_nfc_and_nfd(void **state)
 
 /* If two role names are canonically equivalent, a subject with one role gets both, and the
  * parser warns. */
-static void test_equivalent_role_names_both_apply_with_a_warning(void **state)
+TEST(test_equivalent_role_names_both_apply_with_a_warning)
 {
     static const char *const roles[] = {CAFE_NFD};
     const struct policy_subject someone = {POLICY_TOKEN, "x", roles, 1};
@@ -136,7 +127,6 @@ static void test_equivalent_role_names_both_apply_with_a_warning(void **state)
         parse("{\"version\":1,\"roles\":{"
               "\"" CAFE_NFC "\":{\"deny\":[{\"verbs\":[\"read\"],\"paths\":[\"/a\"]}]},"
               "\"" CAFE_NFD "\":{\"allow\":[{\"verbs\":[\"read\"],\"paths\":[\"/\"]}]}}}");
-    (void)state;
     assert_false(may(policy, &someone, "a"));
     assert_true(may(policy, &someone, "b"));
     assert_int_equal(policy_n_warnings(policy), 1);
@@ -144,7 +134,7 @@ static void test_equivalent_role_names_both_apply_with_a_warning(void **state)
     policy_free(policy);
 }
 
-static void test_rights_report_paths_with_several_spellings(void **state)
+TEST(test_rights_report_paths_with_several_spellings)
 {
     static const char *const one[] = {"one"}, *const two[] = {"two"};
     struct policy_subject subject = {POLICY_TOKEN, "x", one, 1};
@@ -153,7 +143,6 @@ static void test_rights_report_paths_with_several_spellings(void **state)
               "\"one\":{\"allow\":[{\"verbs\":[\"read\"],\"paths\":[\"/a\"]}]},"
               "\"two\":{\"allow\":[{\"verbs\":[\"read\"],\"paths\":[\"/" CAFE_NFD "/x\"]}]}}}");
     struct policy_rights *rights = policy_resolve(policy, &subject);
-    (void)state;
     assert_false(policy_rights_paths_vary(rights, POLICY_READ));
     policy_rights_free(rights);
     subject.roles = two;
@@ -168,7 +157,7 @@ static void test_rights_report_paths_with_several_spellings(void **state)
 }
 
 /* Each case has a policy template, a name and a keyword of the expected warning (NULL = none). */
-static void test_suspicious_names_cause_warnings(void **state)
+TEST(test_suspicious_names_cause_warnings)
 {
     static const char path[] = "{\"version\":1,\"roles\":{\"r\":{\"deny\":[{\"verbs\":[\"read\"],\n"
                                "  \"paths\":[\"%s\"]}]}}}";
@@ -214,7 +203,6 @@ static void test_suspicious_names_cause_warnings(void **state)
         {role, "deployer", NULL},
         {role, "de\u00adployer", "U+00AD"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char text[512];
 #pragma GCC diagnostic push
@@ -229,18 +217,4 @@ static void test_suspicious_names_cause_warnings(void **state)
             fail_msg("%s: %s", text, found != NULL ? found : "no doubt");
         policy_free(policy);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_deny_rule_matches_all_equivalent_spellings),
-        cmocka_unit_test(test_non_ascii_byte_is_detected_at_any_offset),
-        cmocka_unit_test(test_ascii_rule_matches_its_unicode_equivalent),
-        cmocka_unit_test(test_subjects_and_roles_match_in_nfc_and_nfd),
-        cmocka_unit_test(test_equivalent_role_names_both_apply_with_a_warning),
-        cmocka_unit_test(test_rights_report_paths_with_several_spellings),
-        cmocka_unit_test(test_suspicious_names_cause_warnings),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 /* Tests that precomputed rights give the same decisions as policy_allows(). */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "raftstore/auth/policy_rights.h"
+#include "tests/unit/support/test.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -38,7 +33,7 @@ static struct policy_rights *rights_of(const struct policy *policy, const char *
     return policy_resolve(policy, &subject);
 }
 
-static void test_rights_follow_allow_and_deny_rules(void **state)
+TEST(test_rights_follow_allow_and_deny_rules)
 {
     static const struct {
         enum policy_verb verb;
@@ -74,7 +69,6 @@ static void test_rights_follow_allow_and_deny_rules(void **state)
         {POLICY_READ, "/web", false, false},
         {POLICY_READ, "web/", true, true},
     };
-    (void)state;
     struct policy *policy = parse(office);
     struct policy_rights *mount = rights_of(policy, "mount/web1");
     struct policy_rights *auditor = rights_of(policy, "client/auditor");
@@ -150,9 +144,8 @@ static void add_rules(struct buf *out, const char *kind, uint32_t *seed)
 }
 
 /* Compare the decisions for each path and for the paths below it, in two Unicode spellings. */
-static void test_rights_agree_with_policy_allows_on_random_policies(void **state)
+TEST(test_rights_agree_with_policy_allows_on_random_policies)
 {
-    (void)state;
     uint32_t seed = 7;
     for (int round = 0; round < 500; round++) {
         struct buf text = BUF_INIT;
@@ -198,13 +191,4 @@ static void test_rights_agree_with_policy_allows_on_random_policies(void **state
         policy_free(policy);
         buf_deinit(&text);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_rights_follow_allow_and_deny_rules),
-        cmocka_unit_test(test_rights_agree_with_policy_allows_on_random_policies),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,21 +1,16 @@
 /* Unit tests of raftstore/auth/rate.c and raftstore/auth/siphash.c. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "raftstore/auth/rate.h"
 #include "raftstore/auth/siphash.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/random.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
-static void test_rate_limit_syntax_is_validated(void **state)
+TEST(test_rate_limit_syntax_is_validated)
 {
     static const struct {
         const char *text;
@@ -43,7 +38,6 @@ static void test_rate_limit_syntax_is_validated(void **state)
                                       "1000001",    "5:1000001",
                                       "60000001/m", "99999999999999999999999"};
     struct rate_limit l;
-    (void)state;
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
         if (rate_limit_parse(good[i].text, &l) < 0)
             fail_msg("%s is refused", good[i].text);
@@ -63,14 +57,13 @@ check(const struct rate_state *s, uint64_t remaining, uint64_t reset_s, uint64_t
     assert_int_equal(s->retry_after_s, retry_s);
 }
 
-static void test_bucket_allows_a_burst_and_then_refills(void **state)
+TEST(test_bucket_allows_a_burst_and_then_refills)
 {
     struct rate_limit limit = {.number = 2, .period_ns = 10 * NS_PER_S, .burst = 3};
     struct rate_table *t = rate_table_new(&limit, 10);
     struct bytes key = bytes_str("k");
     struct rate_state s;
     uint64_t now = 77 * NS_PER_S;
-    (void)state;
     assert_true(rate_take(t, key, now, &s));
     assert_int_equal(s.limit, 3);
     check(&s, 2, 5, 0);
@@ -109,14 +102,13 @@ static void test_bucket_allows_a_burst_and_then_refills(void **state)
 
 /* An admitted request can cost more than the bucket holds. Later requests wait until the debt is
  * repaid. */
-static void test_overdraft_delays_later_requests(void **state)
+TEST(test_overdraft_delays_later_requests)
 {
     struct rate_limit limit = {.number = 1, .period_ns = NS_PER_S, .burst = 5};
     struct rate_table *t = rate_table_new(&limit, 10);
     struct bytes key = bytes_str("k");
     struct rate_state s;
     uint64_t now = 77 * NS_PER_S;
-    (void)state;
     assert_true(rate_take(t, key, now, &s));
     rate_charge(t, key, 0, now, &s);
     check(&s, 4, 1, 0);
@@ -135,10 +127,9 @@ static void test_overdraft_delays_later_requests(void **state)
 }
 
 /* At any request rate, at most burst + rate * elapsed time requests are admitted. */
-static void test_admitted_requests_never_exceed_the_limit(void **state)
+TEST(test_admitted_requests_never_exceed_the_limit)
 {
     struct rate_limit limit = {.number = 7, .period_ns = NS_PER_S, .burst = 4};
-    (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct rate_table *t = rate_table_new(&limit, 1);
         struct random r = {seed};
@@ -160,12 +151,11 @@ static struct bytes name_of(int i, char name[16])
     return bytes_str(name);
 }
 
-static void test_full_table_evicts_least_recently_used_keys(void **state)
+TEST(test_full_table_evicts_least_recently_used_keys)
 {
     struct rate_limit limit = {.number = 1, .period_ns = 3600 * NS_PER_S, .burst = 1};
     struct rate_table *t = rate_table_new(&limit, 1000);
     char name[16];
-    (void)state;
     for (int i = 0; i < 1000; i++)
         assert_true(rate_take(t, name_of(i, name), (uint64_t)i, NULL));
     assert_int_equal(rate_table_n_keys(t), 1000);
@@ -193,11 +183,10 @@ static void test_full_table_evicts_least_recently_used_keys(void **state)
     rate_table_free(t);
 }
 
-static void test_tighter_of_two_limits_is_selected(void **state)
+TEST(test_tighter_of_two_limits_is_selected)
 {
     struct rate_state roomy = {10, 9, 1, 0}, near = {5, 1, 4, 0}, out = {5, 0, 9, 2};
     struct rate_state longer = {10, 0, 30, 20};
-    (void)state;
     assert_ptr_equal(rate_tighter(&roomy, &near), &near);
     assert_ptr_equal(rate_tighter(&near, &roomy), &near);
     assert_ptr_equal(rate_tighter(&out, &near), &out);
@@ -206,11 +195,10 @@ static void test_tighter_of_two_limits_is_selected(void **state)
 
 /* The first and last vectors of the authors' reference implementation: key 00 01 .. 0f, messages
  * "", 00, 00 01, ..., 00 .. 3e. */
-static void test_siphash_matches_reference_vectors(void **state)
+TEST(test_siphash_matches_reference_vectors)
 {
     uint64_t key[2] = {0x0706050403020100, 0x0f0e0d0c0b0a0908};
     uint8_t message[63];
-    (void)state;
     for (uint8_t i = 0; i < 63; i++)
         message[i] = i;
     assert_true(siphash(key, bytes_of(message, 0)) == 0x726fdb47dd0e0e31);
@@ -218,18 +206,4 @@ static void test_siphash_matches_reference_vectors(void **state)
     assert_true(siphash(key, bytes_of(message, 8)) == 0x93f5f5799a932462);
     assert_true(siphash(key, bytes_of(message, 15)) == 0xa129ca6149be45e5);
     assert_true(siphash(key, bytes_of(message, 63)) == 0x958a324ceb064572);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_rate_limit_syntax_is_validated),
-        cmocka_unit_test(test_bucket_allows_a_burst_and_then_refills),
-        cmocka_unit_test(test_overdraft_delays_later_requests),
-        cmocka_unit_test(test_admitted_requests_never_exceed_the_limit),
-        cmocka_unit_test(test_full_table_evicts_least_recently_used_keys),
-        cmocka_unit_test(test_tighter_of_two_limits_is_selected),
-        cmocka_unit_test(test_siphash_matches_reference_vectors),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,16 +1,10 @@
 /* Tests the names of the protocol's numeric codes. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "raftstore/base/protocol.h"
+#include "tests/unit/support/test.h"
 
-static void unknown_codes_have_a_name(void **state)
+TEST(unknown_codes_have_a_name)
 {
-    (void)state;
     assert_string_equal(lock_code_name(UINT32_MAX), "?");
     assert_string_equal(lock_mode_name(0), "?");
     assert_string_equal(lock_mode_name(LOCK_SHARED), "shared");
@@ -19,12 +13,4 @@ static void unknown_codes_have_a_name(void **state)
     assert_string_equal(lock_hold_mode_name(LOCK_EXCLUSIVE, 3), "semaphore");
     assert_string_equal(lock_kind_name(LOCK_KIND_OFD), "ofd");
     assert_string_equal(lock_kind_name(8), "?");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(unknown_codes_have_a_name),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

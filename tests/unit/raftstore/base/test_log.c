@@ -1,21 +1,16 @@
 /* Tests logging to a blocked reader: no call blocks, and dropped lines are reported. */
 #include <fcntl.h>
 #include <pthread.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
 #include "tests/unit/support/support.h"
+#include "tests/unit/support/test.h"
 
 struct reader {
     int fd;     /* The read end of the log. */
@@ -81,25 +76,22 @@ static void unread(int fd, int reader)
     free(second);
 }
 
-static void full_pipe_does_not_block_logging(void **state)
+TEST(full_pipe_does_not_block_logging)
 {
     int fds[2];
-    (void)state;
     assert_int_equal(pipe(fds), 0);
     unread(fds[1], fds[0]);
 }
 
-static void full_socket_does_not_block_logging(void **state)
+TEST(full_socket_does_not_block_logging)
 {
     int fds[2];
-    (void)state;
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
     unread(fds[1], fds[0]);
 }
 
-static void full_terminal_does_not_block_logging(void **state)
+TEST(full_terminal_does_not_block_logging)
 {
-    (void)state;
     int reader = posix_openpt(O_RDWR | O_NOCTTY);
     if (reader < 0 || grantpt(reader) < 0 || unlockpt(reader) < 0)
         SKIP("cannot open a pseudo-terminal");
@@ -108,10 +100,9 @@ static void full_terminal_does_not_block_logging(void **state)
     unread(fd, reader);
 }
 
-static void pipe_flags_are_unchanged_for_other_writers(void **state)
+TEST(pipe_flags_are_unchanged_for_other_writers)
 {
     int fds[2];
-    (void)state;
     assert_int_equal(pipe(fds), 0);
     struct reader r = begin(fds[1], fds[0]);
     LOG_WARN("a line", "%s", "");
@@ -134,12 +125,11 @@ static void *log_long_lines(void *arg)
 }
 
 /* A truncated line still ends with a newline, and no line starts inside another. */
-static void long_lines_of_threads_do_not_mix(void **state)
+TEST(long_lines_of_threads_do_not_mix)
 {
     int fds[2];
     pthread_t threads[THREADS];
     unsigned n_lines = 0, n_wrong = 0;
-    (void)state;
     assert_int_equal(pipe(fds), 0);
     struct reader r = begin(fds[1], fds[0]);
     for (unsigned i = 0; i < THREADS; i++)
@@ -164,10 +154,9 @@ static void long_lines_of_threads_do_not_mix(void **state)
     free(second);
 }
 
-static void messages_caused_by_unauthenticated_clients_are_limited(void **state)
+TEST(messages_caused_by_unauthenticated_clients_are_limited)
 {
     int fds[2];
-    (void)state;
     assert_int_equal(pipe(fds), 0);
     struct reader r = begin(fds[1], fds[0]);
     struct log_limit limit = {0};
@@ -184,10 +173,9 @@ static void messages_caused_by_unauthenticated_clients_are_limited(void **state)
     free(text);
 }
 
-static void truncated_values_are_marked(void **state)
+TEST(truncated_values_are_marked)
 {
     char text[1026], want[1032];
-    (void)state;
     memset(text, 'x', sizeof text);
     (void)snprintf(want, sizeof want, "\"%.1024s\"", text);
     assert_string_equal(log_quote(bytes_of(text, 1024)), want);
@@ -203,18 +191,4 @@ static void truncated_values_are_marked(void **state)
      * misleadingly. */
     assert_string_equal(log_quote(bytes_str("\xc2\x9b")), "\"\\xc2\\x9b\"");
     assert_string_equal(log_quote(bytes_str("\xe2\x80\xae")), "\"\\xe2\\x80\\xae\"");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(truncated_values_are_marked),
-        cmocka_unit_test(full_pipe_does_not_block_logging),
-        cmocka_unit_test(full_socket_does_not_block_logging),
-        cmocka_unit_test(full_terminal_does_not_block_logging),
-        cmocka_unit_test(pipe_flags_are_unchanged_for_other_writers),
-        cmocka_unit_test(long_lines_of_threads_do_not_mix),
-        cmocka_unit_test(messages_caused_by_unauthenticated_clients_are_limited),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

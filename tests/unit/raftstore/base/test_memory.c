@@ -3,11 +3,7 @@
 #include "raftstore/base/sanitized.h"
 
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,9 +11,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "tests/unit/support/support.h"
+#include "tests/unit/support/test.h"
 
 #define MIB (1024 * 1024)
 
@@ -65,10 +60,9 @@ static bool heap_can_grow(void)
     return true;
 }
 
-static void memory_is_returned_to_the_system_after_a_peak(void **state)
+TEST(memory_is_returned_to_the_system_after_a_peak)
 {
     int status;
-    (void)state;
     if (SANITIZED_ADDRESS || SANITIZED_THREAD) /* Sanitizers replace the allocator. */
         SKIP("the sanitizer replaces the allocator");
     if (!heap_can_grow())
@@ -84,7 +78,7 @@ static void memory_is_returned_to_the_system_after_a_peak(void **state)
     assert_uint_in_range(WEXITSTATUS(status), 0, 2 * MEMORY_SPARE_BYTES / MIB);
 }
 
-static void lowest_limit_of_a_cgroup_and_its_ancestors_applies(void **state)
+TEST(lowest_limit_of_a_cgroup_and_its_ancestors_applies)
 {
     /* Each path with its contents, or NULL for a directory. */
     static const char *const tree[][2] = {
@@ -95,7 +89,6 @@ static void lowest_limit_of_a_cgroup_and_its_ancestors_applies(void **state)
     };
     enum { N = sizeof tree / sizeof tree[0] };
     char root[] = "/tmp/holdfast-cgroup-XXXXXX", paths[N][80];
-    (void)state;
     assert_non_null(mkdtemp(root));
     for (unsigned i = 0; i < N; i++) {
         (void)snprintf(paths[i], sizeof paths[i], "%s/%s", root, tree[i][0]);
@@ -117,13 +110,4 @@ static void lowest_limit_of_a_cgroup_and_its_ancestors_applies(void **state)
     for (unsigned i = N; i-- > 0;)
         assert_int_equal(remove(paths[i]), 0);
     assert_int_equal(rmdir(root), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(memory_is_returned_to_the_system_after_a_peak),
-        cmocka_unit_test(lowest_limit_of_a_cgroup_and_its_ancestors_applies),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,18 +2,15 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/base/random.h"
 #include "raftstore/base/records.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 enum { KIND = 7, OTHER = 8 };
 
@@ -41,12 +38,11 @@ static unsigned count(const struct records *r)
     return n;
 }
 
-static void committed_records_survive_a_reopen(void **state)
+TEST(committed_records_survive_a_reopen)
 {
     struct records *r = make();
     struct record found = {0};
     uint64_t a = 0, b = 0, c = 0;
-    (void)state;
     records_put(r, &a, KIND, bytes_str("first"));
     records_put(r, &b, OTHER, bytes_str(""));
     records_commit(r);
@@ -67,12 +63,11 @@ static void committed_records_survive_a_reopen(void **state)
     records_close(r);
 }
 
-static void snapshot_has_the_last_commit_and_leaves_the_writer_alone(void **state)
+TEST(snapshot_has_the_last_commit_and_leaves_the_writer_alone)
 {
     struct records *r = make(), *copy;
     struct record found;
     uint64_t a = 0, b = 0;
-    (void)state;
     records_put(r, &a, KIND, bytes_str("first"));
     records_commit(r);
     records_put(r, &a, KIND, bytes_str("second"));
@@ -86,12 +81,11 @@ static void snapshot_has_the_last_commit_and_leaves_the_writer_alone(void **stat
     records_close(r);
 }
 
-static void two_updates_leave_one_record(void **state)
+TEST(two_updates_leave_one_record)
 {
     struct records *r = make();
     struct record found;
     uint64_t a = 0;
-    (void)state;
     records_put(r, &a, KIND, bytes_str("1"));
     records_put(r, &a, KIND, bytes_str("2"));
     records_commit(r);
@@ -112,12 +106,11 @@ static void two_updates_leave_one_record(void **state)
     records_close(r);
 }
 
-static void freed_memory_is_reused(void **state)
+TEST(freed_memory_is_reused)
 {
     struct records *r = make();
     static char large[1 << 20];
     uint64_t places[1000] = {0}, after_first = 0;
-    (void)state;
     for (int round = 0; round < 20; round++) {
         for (size_t i = 0; i < 1000; i++)
             records_put(r, &places[i], KIND, bytes_of(large, i % 300));
@@ -134,12 +127,11 @@ static void freed_memory_is_reused(void **state)
     records_close(r);
 }
 
-static void records_cannot_be_reopened_after_allocation_failure(void **state)
+TEST(records_cannot_be_reopened_after_allocation_failure)
 {
     struct records *r = make(), *next;
     static char large[RECORD_BYTES_MAX + 1];
     uint64_t a = 0;
-    (void)state;
     records_put(r, &a, KIND, bytes_of(large, RECORD_BYTES_MAX));
     records_commit(r);
     assert_true(records_ok(r));
@@ -172,10 +164,9 @@ int __wrap_fallocate64(int fd, int mode, off_t offset, off_t size)
 }
 
 /* On older kernels, any signal can interrupt fallocate(). */
-static void interrupted_allocation_is_retried(void **state)
+TEST(interrupted_allocation_is_retried)
 {
     uint64_t a = 0;
-    (void)state;
     refused.error = EINTR;
     refused.n = 2;
     struct records *r = make();
@@ -189,12 +180,11 @@ static void interrupted_allocation_is_retried(void **state)
 
 /* The memory of large records is returned to the kernel. Writing there without allocating it
  * again would raise SIGBUS when memory is short. */
-static void released_memory_is_reallocated_before_reuse(void **state)
+TEST(released_memory_is_reallocated_before_reuse)
 {
     struct records *r = make();
     static char large[1 << 20];
     uint64_t a = 0;
-    (void)state;
     records_put(r, &a, KIND, bytes_of(large, sizeof large));
     records_commit(r);
     records_remove(r, &a);
@@ -207,11 +197,10 @@ static void released_memory_is_reallocated_before_reuse(void **state)
     records_close(r);
 }
 
-static void corruption_is_detected(void **state)
+TEST(corruption_is_detected)
 {
     struct records *r = make(), *next;
     uint64_t a = 0;
-    (void)state;
     records_put(r, &a, KIND, bytes_str("what another thread overwrites"));
     records_commit(r);
     uint8_t *memory = mmap(NULL, 2 << 20, PROT_READ | PROT_WRITE, MAP_SHARED, records_fd(r), 0);
@@ -297,11 +286,10 @@ static void check_accounts(const struct records *r)
     assert_int_equal(total, TOTAL);
 }
 
-static void batches_are_atomic_when_the_writer_is_killed(void **state)
+TEST(batches_are_atomic_when_the_writer_is_killed)
 {
     struct records *r = make();
     struct random random = {1};
-    (void)state;
     for (uint64_t i = 0; i < ACCOUNTS; i++) {
         struct account a = {.number = i, .amount = TOTAL / ACCOUNTS};
         uint64_t place = 0;
@@ -323,20 +311,4 @@ static void batches_are_atomic_when_the_writer_is_killed(void **state)
         r = next;
     }
     records_close(r);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(committed_records_survive_a_reopen),
-        cmocka_unit_test(snapshot_has_the_last_commit_and_leaves_the_writer_alone),
-        cmocka_unit_test(two_updates_leave_one_record),
-        cmocka_unit_test(freed_memory_is_reused),
-        cmocka_unit_test(records_cannot_be_reopened_after_allocation_failure),
-        cmocka_unit_test(interrupted_allocation_is_retried),
-        cmocka_unit_test(released_memory_is_reallocated_before_reuse),
-        cmocka_unit_test(corruption_is_detected),
-        cmocka_unit_test(batches_are_atomic_when_the_writer_is_killed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,8 @@
 /* Tests raftstore/base/text_file.c with the encodings and line endings of common editors. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "raftstore/base/bytes.h"
 #include "raftstore/base/text_file.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -16,7 +11,7 @@
 
 #define SAVED(text) {text, sizeof(text) - 1}
 
-static void test_text_is_normalized_or_its_encoding_is_rejected(void **state)
+TEST(test_text_is_normalized_or_its_encoding_is_rejected)
 {
     static const struct {
         struct bytes saved;
@@ -42,7 +37,6 @@ static void test_text_is_normalized_or_its_encoding_is_rejected(void **state)
         {SAVED("abc\0d"), NULL, "NUL"},
         {SAVED("\0\0\0\0"), NULL, "NUL"}, /* After a power cut. */
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct buf text = BUF_INIT;
         buf_add(&text, cases[i].saved.data, cases[i].saved.size);
@@ -57,12 +51,11 @@ static void test_text_is_normalized_or_its_encoding_is_rejected(void **state)
     }
 }
 
-static void test_read_appends_and_enforces_the_size_limit(void **state)
+TEST(test_read_appends_and_enforces_the_size_limit)
 {
     char path[] = "/tmp/holdfast-text-XXXXXX";
     struct buf text = BUF_INIT;
     int fd = mkstemp(path);
-    (void)state;
     assert_true(fd >= 0);
     assert_int_equal(write(fd, "12345", 5), 5);
     assert_int_equal(text_file_read(path, 4, &text), -EFBIG);
@@ -78,11 +71,10 @@ static void test_read_appends_and_enforces_the_size_limit(void **state)
 }
 
 /* A shell's <(command), read for the second time. */
-static void test_pipe_without_writer_reads_as_empty(void **state)
+TEST(test_pipe_without_writer_reads_as_empty)
 {
     char path[] = "/tmp/holdfast-text-XXXXXX";
     struct buf text = BUF_INIT;
-    (void)state;
     assert_non_null(mkdtemp(path));
     char *pipe = xasprintf("%s/pipe", path);
     assert_int_equal(mkfifo(pipe, 0600), 0);
@@ -92,14 +84,4 @@ static void test_pipe_without_writer_reads_as_empty(void **state)
     rmdir(path);
     free(pipe);
     buf_deinit(&text);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_text_is_normalized_or_its_encoding_is_rejected),
-        cmocka_unit_test(test_read_appends_and_enforces_the_size_limit),
-        cmocka_unit_test(test_pipe_without_writer_reads_as_empty),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,9 @@
 #include "raftstore/base/url.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
-static void secrets_of_a_url_are_not_shown(void **state)
+TEST(secrets_of_a_url_are_not_shown)
 {
     static const struct {
         const char *url;
@@ -54,18 +49,9 @@ static void secrets_of_a_url_are_not_shown(void **state)
         {"./keys#1@2.json", "./keys#1@2.json"},
         {"keys.json", "keys.json"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char *shown = url_without_secrets(cases[i].url);
         assert_string_equal(shown, cases[i].shown);
         free(shown);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(secrets_of_a_url_are_not_shown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,16 +1,11 @@
 /* Times as users type them. */
 #include "raftstore/base/clock.h"
 #include "raftstore/base/wall_time.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <time.h>
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 
 #define THREE_S UINT64_C(1798599600) /* 2026-12-30T03:00:00Z */
 #define NOW_NS  ((THREE_S + 3600) * NS_PER_S)
@@ -23,7 +18,7 @@ static struct wall_time parse(const char *text)
     return time;
 }
 
-static void test_all_forms_give_the_same_time(void **state)
+TEST(test_all_forms_give_the_same_time)
 {
     static const char *const forms[] = {"2026-12-30T03:00:00Z",
                                         "2026-12-29T22:00:00-05:00",
@@ -32,40 +27,35 @@ static void test_all_forms_give_the_same_time(void **state)
                                         "03:00:00Z",
                                         "1h",
                                         "@1798599600"};
-    (void)state;
     for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++)
         assert_int_equal(parse(forms[i]).first_ns, THREE_S * NS_PER_S);
 }
 
-static void test_later_time_of_day_means_yesterday(void **state)
+TEST(test_later_time_of_day_means_yesterday)
 {
-    (void)state;
     assert_int_equal(parse("22:00Z").first_ns, (THREE_S - 18000) * NS_PER_S);
 }
 
-static void test_yesterday_and_weeks_are_accepted(void **state)
+TEST(test_yesterday_and_weeks_are_accepted)
 {
-    (void)state;
     assert_int_equal(parse("yesterday").first_ns, parse("2026-12-29").first_ns);
     assert_int_equal(parse("yesterday 03:00").first_ns, parse("2026-12-29 03:00").first_ns);
     assert_int_equal(parse("1w").first_ns, parse("7d").first_ns);
     assert_int_equal(parse("2w1d").first_ns, parse("15d").first_ns);
 }
 
-static void test_time_without_a_fraction_covers_its_second(void **state)
+TEST(test_time_without_a_fraction_covers_its_second)
 {
-    (void)state;
     assert_int_equal(parse("03:00:00Z").last_ns, (THREE_S + 1) * NS_PER_S - 1);
     assert_int_equal(parse("2026-12-30T03:00:00.250Z").last_ns / NS_PER_MS, THREE_S * 1000 + 250);
 }
 
-static void test_invalid_times_are_rejected(void **state)
+TEST(test_invalid_times_are_rejected)
 {
     static const char *const forms[] = {
         "",           "soon",   "25:00", "03:60", "2026-02-30",
         "2026-13-01", "03:00x", "-1h",   "@",     "@99999999999999999999"};
     struct wall_time time;
-    (void)state;
     for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
         if (wall_time_parse(bytes_str(forms[i]), NOW_NS, &time) != -EINVAL)
             fail_msg("%s is accepted", forms[i]);
@@ -80,14 +70,4 @@ static int set_time_zone(void **state)
     return 0;
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_all_forms_give_the_same_time),
-        cmocka_unit_test(test_yesterday_and_weeks_are_accepted),
-        cmocka_unit_test(test_later_time_of_day_means_yesterday),
-        cmocka_unit_test(test_time_without_a_fraction_covers_its_second),
-        cmocka_unit_test(test_invalid_times_are_rejected),
-    };
-    return cmocka_run_group_tests(tests, set_time_zone, NULL);
-}
+TEST_GROUP_FIXTURES(set_time_zone, NULL);

@@ -3,15 +3,9 @@
 #ifndef HOLDFAST_TESTS_CLIENT_HARNESS_H
 #define HOLDFAST_TESTS_CLIENT_HARNESS_H
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "raftstore/client/client.h"
 #include "tests/unit/raftstore/client/fake_node.h"
+#include "tests/unit/support/test.h"
 
 #define HARNESS_NODES 3
 

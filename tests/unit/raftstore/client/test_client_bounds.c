@@ -1,17 +1,12 @@
 /* Tests the client's circuit breaker, retry budget and bulkhead, with tables and with random
  * sequences. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/random.h"
 #include "raftstore/client/breaker.h"
 #include "raftstore/client/bulkhead.h"
 #include "raftstore/client/retry_budget.h"
+#include "tests/unit/support/test.h"
 
 #include <string.h>
 
@@ -25,7 +20,7 @@ static const struct breaker_rule rule = {
 enum step { FAIL, TRIP, SUCCEED, BEGIN, ABANDON };
 
 /* The steps use the longest backoff: ns / 2 + random % (ns / 2 + 1) peaks at random = ns / 2. */
-static void breaker_follows_its_state_transitions(void **state)
+TEST(breaker_follows_its_state_transitions)
 {
     static const struct {
         uint64_t at_ms;
@@ -61,7 +56,6 @@ static void breaker_follows_its_state_transitions(void **state)
         {12003, BEGIN, 0, BREAKER_CLOSED, 0, false},
     };
     struct breaker b = {0};
-    (void)state;
     assert_true(breaker_allows(&b, 0, 0));
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
         uint64_t now = table[i].at_ms * MS;
@@ -95,10 +89,9 @@ static void breaker_follows_its_state_transitions(void **state)
 }
 
 /* A caller that has no other node to try accepts only a shorter backoff. */
-static void caller_can_cap_the_breaker_backoff(void **state)
+TEST(caller_can_cap_the_breaker_backoff)
 {
     struct breaker b = {0};
-    (void)state;
     (void)breaker_trip(&b, &rule, 1000 * MS, 250 * MS);
     assert_false(breaker_allows(&b, 1499 * MS, UINT64_MAX));
     assert_true(breaker_allows(&b, 1500 * MS, UINT64_MAX));
@@ -109,11 +102,10 @@ static void caller_can_cap_the_breaker_backoff(void **state)
     assert_false(breaker_allows(&b, 9000 * MS, 0)); /* One attempt at a time. */
 }
 
-static void best_breaker_is_selected(void **state)
+TEST(best_breaker_is_selected)
 {
     struct breaker a = {0}, b = {0}, c = {0};
     const struct breaker *list[] = {&a, NULL, &b, &c};
-    (void)state;
     (void)breaker_trip(&a, &rule, 10, 0);
     (void)breaker_trip(&b, &rule, 5, 0);
     breaker_begin(&c);
@@ -133,13 +125,12 @@ static void best_breaker_is_selected(void **state)
 
 /* Only failures open the breaker, it never blocks for longer than the maximum backoff, and a
  * response always closes it. */
-static void breaker_invariants_hold_for_random_input(void **state)
+TEST(breaker_invariants_hold_for_random_input)
 {
     struct random r = {.state = 42};
     struct breaker b = {0};
     uint64_t now = 0;
     unsigned in_row = 0;
-    (void)state;
     for (unsigned i = 0; i < 200000; i++) {
         enum breaker_state before = b.state;
         uint64_t opened = b.n_opened;
@@ -179,11 +170,10 @@ static unsigned take_all(struct retry_budget *b, uint64_t now)
     return n;
 }
 
-static void retry_budget_grows_with_requests_and_expires(void **state)
+TEST(retry_budget_grows_with_requests_and_expires)
 {
     struct retry_budget b;
     uint64_t now = 1000 * NS_PER_S;
-    (void)state;
     retry_budget_init(&b, 20, 10);
     assert_int_equal(take_all(&b, now), 10); /* The minimum budget. */
     for (unsigned i = 0; i < 100; i++)
@@ -213,7 +203,7 @@ static void retry_budget_grows_with_requests_and_expires(void **state)
 }
 
 /* The retries in any window stay within the minimum budget plus the share earned by requests. */
-static void retry_budget_is_never_exceeded(void **state)
+TEST(retry_budget_is_never_exceeded)
 {
     enum { N = 60000 };
     static uint64_t requests_ns[N], takes_ns[N];
@@ -221,7 +211,6 @@ static void retry_budget_is_never_exceeded(void **state)
     struct retry_budget b;
     unsigned n_requests = 0, n_takes = 0, first_request = 0, first_take = 0;
     uint64_t now = 50 * NS_PER_S;
-    (void)state;
     retry_budget_init(&b, 20, 10);
     for (unsigned i = 0; i < N; i++) {
         now += random_below(&r, 1000) == 0 ? random_below(&r, 20 * NS_PER_S)
@@ -249,10 +238,9 @@ static void retry_budget_is_never_exceeded(void **state)
 
 /* ---- Bulkhead --------------------------------------------------------------------------- */
 
-static void full_class_does_not_block_other_classes(void **state)
+TEST(full_class_does_not_block_other_classes)
 {
     struct bulkhead b;
-    (void)state;
     bulkhead_init(&b, 2048);
     for (unsigned c = 0; c < CLIENT_CLASSES; c++) {
         unsigned n = 0;
@@ -271,12 +259,11 @@ static void full_class_does_not_block_other_classes(void **state)
         assert_true(bulkhead_has_room(&b, c));
 }
 
-static void bulkhead_matches_a_reference_model(void **state)
+TEST(bulkhead_matches_a_reference_model)
 {
     struct random r = {.state = 3};
     struct bulkhead b;
     unsigned n[CLIENT_CLASSES][BULKHEAD_PLACES] = {{0}};
-    (void)state;
     bulkhead_init(&b, 5);
     b.limits[CLIENT_READ] = (struct bulkhead_limit){3, 9};
     b.limits[CLIENT_WRITE].all_max = 12;
@@ -312,19 +299,4 @@ static void bulkhead_matches_a_reference_model(void **state)
         assert_true(bulkhead_n(&b, c) <= b.limits[c].all_max);
         assert_true(n[c][BULKHEAD_FLIGHT] <= b.limits[c].flight_max);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(breaker_follows_its_state_transitions),
-        cmocka_unit_test(caller_can_cap_the_breaker_backoff),
-        cmocka_unit_test(best_breaker_is_selected),
-        cmocka_unit_test(breaker_invariants_hold_for_random_input),
-        cmocka_unit_test(retry_budget_grows_with_requests_and_expires),
-        cmocka_unit_test(retry_budget_is_never_exceeded),
-        cmocka_unit_test(full_class_does_not_block_other_classes),
-        cmocka_unit_test(bulkhead_matches_a_reference_model),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

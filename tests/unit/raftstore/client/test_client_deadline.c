@@ -1,18 +1,12 @@
 /* Tests the arithmetic of the client's local deadlines, including edge cases. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/random.h"
 #include "raftstore/client/deadline.h"
+#include "tests/unit/support/test.h"
 
-static void unknown_deadline_is_zero(void **state)
+TEST(unknown_deadline_is_zero)
 {
-    (void)state;
     struct deadline_pair p = {0};
     assert_int_equal(deadline_boot_ns(&p, 5), 0);
     deadline_learn(&p, 100, 0); /* A response without a timestamp is ignored. */
@@ -21,18 +15,16 @@ static void unknown_deadline_is_zero(void **state)
     assert_int_equal(deadline_boot_ns(&p, 0), 0);
 }
 
-static void allowance_is_a_128th_and_5_ms(void **state)
+TEST(allowance_is_a_128th_and_5_ms)
 {
-    (void)state;
     struct deadline_pair p = {1000 * NS_PER_S, 50 * NS_PER_S};
     uint64_t span = 128 * NS_PER_S;
     uint64_t d = deadline_boot_ns(&p, p.stamp_ns + span);
     assert_uint_in_range(d, 1127 * NS_PER_S - 5 * NS_PER_MS - 1, 1127 * NS_PER_S - 5 * NS_PER_MS);
 }
 
-static void extreme_values_saturate(void **state)
+TEST(extreme_values_saturate)
 {
-    (void)state;
     struct deadline_pair p = {1000, 500};
     assert_int_equal(deadline_boot_ns(&p, 500), 1); /* Already expired at the timestamp. */
     assert_int_equal(deadline_boot_ns(&p, 499), 1);
@@ -41,9 +33,8 @@ static void extreme_values_saturate(void **state)
     assert_true(deadline_boot_ns(&p, UINT64_MAX) <= UINT64_MAX - UINT64_MAX / 256);
 }
 
-static void clock_pair_with_the_latest_deadline_is_kept(void **state)
+TEST(clock_pair_with_the_latest_deadline_is_kept)
 {
-    (void)state;
     struct random r = {42};
     for (int round = 0; round < 1000; round++) {
         struct deadline_pair best = {0}, all[8];
@@ -58,10 +49,9 @@ static void clock_pair_with_the_latest_deadline_is_kept(void **state)
     }
 }
 
-static void grace_period_does_not_move_the_loss(void **state)
+TEST(grace_period_does_not_move_the_loss)
 {
     struct deadline_pair pair = {100 * NS_PER_S, NS_PER_S};
-    (void)state;
     uint64_t plain = deadline_boot_ns(&pair, 11 * NS_PER_S);
     uint64_t end = deadline_boot_ns(&pair, 16 * NS_PER_S);
     assert_uint_in_range(deadline_before_grace(end, 5000), plain - 1, plain + 1);
@@ -70,10 +60,9 @@ static void grace_period_does_not_move_the_loss(void **state)
     assert_int_equal(deadline_before_grace(NS_PER_S, 5000), 1);
 }
 
-static void grace_period_starts_at_the_deadline_at_the_latest(void **state)
+TEST(grace_period_starts_at_the_deadline_at_the_latest)
 {
     uint64_t end = 100 * NS_PER_S, lost = deadline_before_grace(end, 5000);
-    (void)state;
     assert_int_equal(deadline_after_grace(lost, 5000), end);
     assert_int_equal(deadline_grace_end(lost, lost + 60 * NS_PER_S, 5000),
                      deadline_grace_end(lost, lost, 5000));
@@ -81,10 +70,9 @@ static void grace_period_starts_at_the_deadline_at_the_latest(void **state)
     assert_int_equal(deadline_grace_end(0, lost, 5000), end);
 }
 
-static void grace_period_leaves_time_to_kill_before_the_expiry(void **state)
+TEST(grace_period_leaves_time_to_kill_before_the_expiry)
 {
     uint64_t end = 100 * NS_PER_S, lost = deadline_before_grace(end, 5000);
-    (void)state;
     assert_int_equal(deadline_grace_end(lost, lost, 5000), end - 250 * NS_PER_MS);
     assert_int_equal(deadline_grace_end(lost, lost - NS_PER_MS, 5000), end - 250 * NS_PER_MS);
     lost = deadline_before_grace(end, 1024);
@@ -92,10 +80,9 @@ static void grace_period_leaves_time_to_kill_before_the_expiry(void **state)
     assert_int_equal(deadline_grace_end(end, end, 0), end);
 }
 
-static void killing_starts_earlier_only_for_many_processes(void **state)
+TEST(killing_starts_earlier_only_for_many_processes)
 {
     uint64_t end = 100 * NS_PER_S;
-    (void)state;
     assert_int_equal(deadline_kill_start(end, 0), end);
     assert_int_equal(deadline_kill_start(end, 250), end);
     assert_int_equal(deadline_kill_start(end, 2250), end - NS_PER_S);
@@ -103,28 +90,11 @@ static void killing_starts_earlier_only_for_many_processes(void **state)
     assert_int_equal(deadline_kill_start(0, 2250), 0);
 }
 
-static void count_is_repeated_sooner_as_the_kill_approaches(void **state)
+TEST(count_is_repeated_sooner_as_the_kill_approaches)
 {
     uint64_t kill = 100 * NS_PER_S;
-    (void)state;
     assert_int_equal(deadline_recount_ns(kill, kill - 8 * NS_PER_S), NS_PER_S);
     assert_int_equal(deadline_recount_ns(kill, kill - 400 * NS_PER_MS), 50 * NS_PER_MS);
     assert_int_equal(deadline_recount_ns(kill, kill - NS_PER_MS), 20 * NS_PER_MS);
     assert_int_equal(deadline_recount_ns(kill, kill + NS_PER_S), 20 * NS_PER_MS);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(unknown_deadline_is_zero),
-        cmocka_unit_test(allowance_is_a_128th_and_5_ms),
-        cmocka_unit_test(extreme_values_saturate),
-        cmocka_unit_test(clock_pair_with_the_latest_deadline_is_kept),
-        cmocka_unit_test(grace_period_does_not_move_the_loss),
-        cmocka_unit_test(grace_period_starts_at_the_deadline_at_the_latest),
-        cmocka_unit_test(grace_period_leaves_time_to_kill_before_the_expiry),
-        cmocka_unit_test(killing_starts_earlier_only_for_many_processes),
-        cmocka_unit_test(count_is_repeated_sooner_as_the_kill_approaches),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

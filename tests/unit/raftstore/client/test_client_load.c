@@ -4,6 +4,7 @@
 #include "tests/unit/raftstore/client/client_harness.h"
 
 #include "raftstore/base/buf.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -91,13 +92,12 @@ static void harness_keep(struct harness *h, unsigned n_nodes, struct client_conf
 
 /* ---- Classes ---------------------------------------------------------------------------- */
 
-static void read_flood_does_not_block_other_classes(void **state)
+TEST(read_flood_does_not_block_other_classes)
 {
     enum { MAX = 16384, FLIGHT = 4096 };
     struct harness h;
     struct outcome *o = calloc(MAX + 1, sizeof *o), w, r;
     Hf__Query q = HF__QUERY__INIT;
-    (void)state;
     harness_keep(&h, 1, (struct client_config){.session_ttl_ms = 3000});
     kept.queries = true;
     for (unsigned i = 0; i < MAX; i++)
@@ -132,11 +132,10 @@ static void read_flood_does_not_block_other_classes(void **state)
     free(o);
 }
 
-static void waits_and_writes_have_separate_limits(void **state)
+TEST(waits_and_writes_have_separate_limits)
 {
     struct harness h;
     struct outcome waits[20], writes[20], w, r;
-    (void)state;
     harness_keep(&h, 1, (struct client_config){.session_ttl_ms = 3000, .inflight_max = 4});
     kept.waits = true;
     for (unsigned i = 0; i < 20; i++)
@@ -159,11 +158,10 @@ static void waits_and_writes_have_separate_limits(void **state)
 }
 
 /* A release overtakes queued acquires, except those of its own owner. */
-static void commands_of_one_owner_stay_in_order(void **state)
+TEST(commands_of_one_owner_stay_in_order)
 {
     struct harness h;
     struct outcome blocker, acquire, again, mine, other;
-    (void)state;
     harness_keep(&h, 1, (struct client_config){.session_ttl_ms = 3000, .inflight_max = 1});
     kept.acquires = true;
     assert_int_equal(give(&h, LOCK_OP_ACQUIRE, "blocker", 0, 60000, &blocker), 0);
@@ -186,12 +184,11 @@ static void commands_of_one_owner_stay_in_order(void **state)
     harness_deinit(&h);
 }
 
-static void write_is_rejected_immediately_when_its_class_is_full(void **state)
+TEST(write_is_rejected_immediately_when_its_class_is_full)
 {
     enum { MAX = 16384 };
     struct harness h;
     struct outcome *o = calloc(MAX + 1, sizeof *o), r;
-    (void)state;
     harness_keep(&h, 1, (struct client_config){.session_ttl_ms = 30000});
     kept.acquires = true;
     for (unsigned i = 0; i < MAX; i++)
@@ -213,12 +210,11 @@ static void write_is_rejected_immediately_when_its_class_is_full(void **state)
 
 /* ---- Retries ---------------------------------------------------------------------------- */
 
-static void command_retries_are_bounded(void **state)
+TEST(command_retries_are_bounded)
 {
     enum { N = 500 };
     struct harness h;
     struct outcome o[N], r;
-    (void)state;
     harness_keep(&h, 1, (struct client_config){.session_ttl_ms = 30000});
     kept.acquires = kept.busy = true;
     for (unsigned i = 0; i < N; i++) {
@@ -241,12 +237,11 @@ static void command_retries_are_bounded(void **state)
     harness_deinit(&h);
 }
 
-static void query_retries_are_bounded(void **state)
+TEST(query_retries_are_bounded)
 {
     enum { N = 500 };
     struct harness h;
     struct outcome o[N];
-    (void)state;
     harness_keep(&h, 1, (struct client_config){.session_ttl_ms = 30000});
     kept.queries = kept.busy = true;
     for (unsigned i = 0; i < N; i++)
@@ -271,12 +266,11 @@ break_on_query(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Comm
     return true;
 }
 
-static void broken_connections_cause_no_retry_storm(void **state)
+TEST(broken_connections_cause_no_retry_storm)
 {
     enum { N = 200 };
     struct harness h;
     struct outcome o[N];
-    (void)state;
     harness_keep(&h, 1, (struct client_config){.session_ttl_ms = 30000});
     h.nodes[0].script = break_on_query;
     for (unsigned i = 0; i < N; i++)
@@ -295,11 +289,10 @@ static void broken_connections_cause_no_retry_storm(void **state)
 /* ---- Breakers --------------------------------------------------------------------------- */
 
 /* The client is partitioned from the leader, which the other nodes still report as leader. */
-static void queries_avoid_an_unresponsive_leader(void **state)
+TEST(queries_avoid_an_unresponsive_leader)
 {
     struct harness h;
     struct outcome o, w;
-    (void)state;
     harness_keep(&h, 3, (struct client_config){.session_ttl_ms = 30000});
     ask(&h, 5000, &o);
     RUN_UNTIL(&h, o.n == 1);
@@ -328,11 +321,10 @@ static void queries_avoid_an_unresponsive_leader(void **state)
 
 /* While a leader is known, the client probes a failed node periodically and closes its breaker when
  * it recovers. */
-static void recovered_node_is_detected(void **state)
+TEST(recovered_node_is_detected)
 {
     struct harness h;
     struct outcome o;
-    (void)state;
     harness_keep(&h, 3, (struct client_config){.session_ttl_ms = 30000});
     h.nodes[0].mute = true;
     harness_lead(&h, 1);
@@ -348,11 +340,10 @@ static void recovered_node_is_detected(void **state)
     harness_deinit(&h);
 }
 
-static void client_still_connects_when_all_breakers_are_open(void **state)
+TEST(client_still_connects_when_all_breakers_are_open)
 {
     struct harness h;
     struct outcome o;
-    (void)state;
     harness_keep(&h, 3, (struct client_config){.session_ttl_ms = 30000});
     for (unsigned i = 0; i < 3; i++) {
         h.nodes[i].down = true;
@@ -374,13 +365,12 @@ static void client_still_connects_when_all_breakers_are_open(void **state)
 
 /* ---- Metrics ---------------------------------------------------------------------------- */
 
-static void client_metrics_are_exported(void **state)
+TEST(client_metrics_are_exported)
 {
     struct harness h;
     struct outcome o;
     struct buf out = BUF_INIT;
     char line[160];
-    (void)state;
     harness_keep(&h, 1, (struct client_config){.session_ttl_ms = 30000});
     kept.waits = true;
     assert_int_equal(give(&h, LOCK_OP_ACQUIRE, "me", 5000, 5000, &o), 0);
@@ -396,22 +386,4 @@ static void client_metrics_are_exported(void **state)
     assert_non_null(strstr((char *)out.data, "holdfast_client_retries_total 0"));
     buf_deinit(&out);
     harness_deinit(&h);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(read_flood_does_not_block_other_classes),
-        cmocka_unit_test(waits_and_writes_have_separate_limits),
-        cmocka_unit_test(commands_of_one_owner_stay_in_order),
-        cmocka_unit_test(write_is_rejected_immediately_when_its_class_is_full),
-        cmocka_unit_test(command_retries_are_bounded),
-        cmocka_unit_test(query_retries_are_bounded),
-        cmocka_unit_test(broken_connections_cause_no_retry_storm),
-        cmocka_unit_test(queries_avoid_an_unresponsive_leader),
-        cmocka_unit_test(recovered_node_is_detected),
-        cmocka_unit_test(client_still_connects_when_all_breakers_are_open),
-        cmocka_unit_test(client_metrics_are_exported),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

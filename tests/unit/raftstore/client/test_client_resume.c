@@ -1,14 +1,14 @@
 /* Tests that a restarted client process resumes the session and event stream of its predecessor. */
 #include "tests/unit/raftstore/client/client_lives.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
 
 /* ---- The session ------------------------------------------------------------------------- */
 
-static void a_session_keeps_its_grace_period(void **state)
+TEST(a_session_keeps_its_grace_period)
 {
     struct harness h;
-    (void)state;
     lives_begin(&h);
     harness_client_with(&h, 1,
                         (struct client_config){
@@ -26,11 +26,10 @@ static void a_session_keeps_its_grace_period(void **state)
     lives_end(&h);
 }
 
-static void session_survives_a_restart(void **state)
+TEST(session_survives_a_restart)
 {
     struct harness h;
     struct outcome o;
-    (void)state;
     lives_begin(&h);
     lives_start(&h, 5000);
     harness_acquire(&h, 0, 0, 5000, &o);
@@ -58,10 +57,9 @@ static void session_survives_a_restart(void **state)
     lives_end(&h);
 }
 
-static void session_loss_is_reported_first(void **state)
+TEST(session_loss_is_reported_first)
 {
     struct harness h;
-    (void)state;
     lives_begin(&h);
     lives_start(&h, 60000);
     RUN_UNTIL(&h, client_session_live(h.client));
@@ -80,11 +78,10 @@ static void session_loss_is_reported_first(void **state)
     lives_end(&h);
 }
 
-static void session_expiry_during_a_restart_is_reported(void **state)
+TEST(session_expiry_during_a_restart_is_reported)
 {
     struct harness h;
     struct outcome o, again;
-    (void)state;
     lives_begin(&h);
     lives_start(&h, 5000);
     RUN_UNTIL(&h, client_session_live(h.client));
@@ -105,10 +102,9 @@ static void session_expiry_during_a_restart_is_reported(void **state)
 }
 
 /* A close that is in flight may reach the cluster after the new process's first request. */
-static void a_session_that_is_being_closed_is_not_used(void **state)
+TEST(a_session_that_is_being_closed_is_not_used)
 {
     struct harness h;
-    (void)state;
     lives_begin(&h);
     lives_start(&h, 5000);
     RUN_UNTIL(&h, client_session_live(h.client));
@@ -127,10 +123,9 @@ static void a_session_that_is_being_closed_is_not_used(void **state)
     lives_end(&h);
 }
 
-static void cluster_time_regression_means_a_different_cluster(void **state)
+TEST(cluster_time_regression_means_a_different_cluster)
 {
     struct harness h;
-    (void)state;
     lives_begin(&h);
     h.cluster.start_ns -= 100 * NS_PER_S;
     lives_start(&h, 5000);
@@ -154,10 +149,9 @@ static void tell(struct harness *h, uint64_t index)
     fake_event(h->nodes[0].subscriber, &e);
 }
 
-static void events_resume_at_the_saved_position(void **state)
+TEST(events_resume_at_the_saved_position)
 {
     struct harness h;
-    (void)state;
     lives_begin(&h);
     lives_start(&h, 5000);
     RUN_UNTIL(&h, h.nodes[0].n_subscribes == 1);
@@ -196,11 +190,10 @@ note_subscriptions(struct fake_conn *k, const Hf__ClientFrame *f, const Hf__Comm
 }
 
 /* Events that occurred during the restart are delivered for the paths that are still watched. */
-static void watched_paths_are_resumed(void **state)
+TEST(watched_paths_are_resumed)
 {
     static const char *const prefixes[] = {"x", "y/z"};
     struct harness h;
-    (void)state;
     lives_begin(&h);
     lives_start(&h, 5000);
     RUN_UNTIL(&h, h.nodes[0].n_subscribes == 1);
@@ -218,12 +211,11 @@ static void watched_paths_are_resumed(void **state)
 
 /* ---- Records ----------------------------------------------------------------------------- */
 
-static void unknown_record_kinds_are_rejected(void **state)
+TEST(unknown_record_kinds_are_rejected)
 {
     struct harness h;
     struct client *c;
     uint64_t place = 0;
-    (void)state;
     lives_begin(&h);
     lives_start(&h, 5000);
     RUN_UNTIL(&h, client_session_live(h.client));
@@ -243,20 +235,4 @@ static void unknown_record_kinds_are_rejected(void **state)
     assert_int_equal(client_check_records(lives_records), 0);
     h.client_gone = true;
     lives_end(&h);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(session_survives_a_restart),
-        cmocka_unit_test(a_session_keeps_its_grace_period),
-        cmocka_unit_test(session_loss_is_reported_first),
-        cmocka_unit_test(session_expiry_during_a_restart_is_reported),
-        cmocka_unit_test(a_session_that_is_being_closed_is_not_used),
-        cmocka_unit_test(cluster_time_regression_means_a_different_cluster),
-        cmocka_unit_test(events_resume_at_the_saved_position),
-        cmocka_unit_test(watched_paths_are_resumed),
-        cmocka_unit_test(unknown_record_kinds_are_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

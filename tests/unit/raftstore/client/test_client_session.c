@@ -1,5 +1,6 @@
 /* The client's session and its waits, against a scripted node. */
 #include "tests/unit/raftstore/client/client_harness.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -26,13 +27,12 @@ static uint64_t until_keepalives(struct harness *h, unsigned n, uint64_t *ret_ow
     return before - start;
 }
 
-static void keepalive_is_sent_every_third_of_the_ttl(void **state)
+TEST(keepalive_is_sent_every_third_of_the_ttl)
 {
     enum { TTL_MS = 2100, N = 4 };
     struct harness h;
     struct outcome o[10];
     uint64_t own_ns;
-    (void)state;
     harness_init(&h, 1);
     harness_client(&h, 1, TTL_MS);
     RUN_UNTIL(&h, client_session_live(h.client));
@@ -48,10 +48,9 @@ static void keepalive_is_sent_every_third_of_the_ttl(void **state)
     harness_deinit(&h);
 }
 
-static void a_silent_cluster_means_jeopardy_then_loss_at_the_deadline(void **state)
+TEST(a_silent_cluster_means_jeopardy_then_loss_at_the_deadline)
 {
     struct harness h;
-    (void)state;
     harness_init(&h, 1);
     harness_client(&h, 1, 1800);
     RUN_UNTIL(&h, h.cluster.n_keepalives == 1);
@@ -74,10 +73,9 @@ static void a_silent_cluster_means_jeopardy_then_loss_at_the_deadline(void **sta
     harness_deinit(&h);
 }
 
-static void jeopardy_ends_when_a_keepalive_is_acknowledged(void **state)
+TEST(jeopardy_ends_when_a_keepalive_is_acknowledged)
 {
     struct harness h;
-    (void)state;
     harness_init(&h, 1);
     harness_client(&h, 1, 2400);
     RUN_UNTIL(&h, h.n_session_events[CLIENT_SESSION_OPENED] == 1);
@@ -102,13 +100,12 @@ respond_late(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Comman
     return true;
 }
 
-static void late_response_extends_no_deadline(void **state)
+TEST(late_response_extends_no_deadline)
 {
     enum { TTL_MS = 3000 };
     struct harness h;
     struct outcome o;
     uint64_t executed_boot_ns = 0;
-    (void)state;
     harness_init(&h, 1);
     h.nodes[0].script = respond_late;
     h.nodes[0].arg = &executed_boot_ns;
@@ -131,11 +128,10 @@ drop_acquires(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Comma
     return command != NULL && command->op == LOCK_OP_ACQUIRE;
 }
 
-static void expired_session_fails_its_commands_and_is_replaced(void **state)
+TEST(expired_session_fails_its_commands_and_is_replaced)
 {
     struct harness h;
     struct outcome o, next;
-    (void)state;
     harness_init(&h, 1);
     harness_client(&h, 1, 1500);
     h.nodes[0].script = drop_acquires;
@@ -157,11 +153,10 @@ static void expired_session_fails_its_commands_and_is_replaced(void **state)
     harness_deinit(&h);
 }
 
-static void command_result_can_report_session_expiry(void **state)
+TEST(command_result_can_report_session_expiry)
 {
     struct harness h;
     struct outcome o;
-    (void)state;
     harness_init(&h, 1);
     harness_client(&h, 1, 30000);
     harness_acquire(&h, 0, 0, 5000, &o);
@@ -190,11 +185,10 @@ refuse_while_lapsed(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf_
 }
 
 /* A lapsed session rejects commands like an expired one, but can be resumed. */
-static void lapsed_session_is_resumed(void **state)
+TEST(lapsed_session_is_resumed)
 {
     struct harness h;
     struct outcome o;
-    (void)state;
     harness_init(&h, 1);
     harness_client(&h, 1, 60000); /* The next keepalive is due after 20 s. */
     RUN_UNTIL(&h, h.n_session_events[CLIENT_SESSION_OPENED] == 1);
@@ -209,10 +203,9 @@ static void lapsed_session_is_resumed(void **state)
 }
 
 /* An old copy of the cluster's data may contain the session but lack some of its holds. */
-static void cluster_time_regression_invalidates_the_session(void **state)
+TEST(cluster_time_regression_invalidates_the_session)
 {
     struct harness h;
-    (void)state;
     harness_init(&h, 1);
     h.cluster.start_ns -= 100 * NS_PER_S;
     harness_client(&h, 1, 600);
@@ -228,12 +221,11 @@ static void cluster_time_regression_invalidates_the_session(void **state)
     harness_deinit(&h);
 }
 
-static void close_terminates_the_session_and_fails_pending_requests(void **state)
+TEST(close_terminates_the_session_and_fails_pending_requests)
 {
     struct harness h;
     struct outcome o, query = {0};
     Hf__Query q = HF__QUERY__INIT;
-    (void)state;
     harness_init(&h, 1);
     harness_client(&h, 1, 5000);
     RUN_UNTIL(&h, h.n_session_events[CLIENT_SESSION_OPENED] == 1);
@@ -248,10 +240,9 @@ static void close_terminates_the_session_and_fails_pending_requests(void **state
     harness_deinit(&h);
 }
 
-static void closing_does_not_wait_longer_than_the_grace(void **state)
+TEST(closing_does_not_wait_longer_than_the_grace)
 {
     struct harness h;
-    (void)state;
     harness_init(&h, 1);
     harness_client(&h, 1, 60000);
     RUN_UNTIL(&h, h.n_session_events[CLIENT_SESSION_OPENED] == 1);
@@ -263,10 +254,9 @@ static void closing_does_not_wait_longer_than_the_grace(void **state)
     harness_deinit(&h);
 }
 
-static void abandon_leaves_the_session_open(void **state)
+TEST(abandon_leaves_the_session_open)
 {
     struct harness h;
-    (void)state;
     harness_init(&h, 1);
     harness_client(&h, 1, 5000);
     RUN_UNTIL(&h, h.n_session_events[CLIENT_SESSION_OPENED] == 1);
@@ -305,10 +295,9 @@ answer_opens_late(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__C
 }
 
 /* Two opens in flight create two sessions.  The deadline must be that of the session in use. */
-static void a_second_open_does_not_lengthen_the_first_session(void **state)
+TEST(a_second_open_does_not_lengthen_the_first_session)
 {
     struct harness h;
-    (void)state;
     harness_init(&h, 1);
     slow.id = 0;
     h.nodes[0].script = answer_opens_late;
@@ -325,11 +314,10 @@ static void a_second_open_does_not_lengthen_the_first_session(void **state)
 }
 
 /* A recreated or restored cluster has its own clock. */
-static void deadlines_do_not_mix_the_times_of_two_clusters(void **state)
+TEST(deadlines_do_not_mix_the_times_of_two_clusters)
 {
     struct harness h;
     struct outcome o;
-    (void)state;
     harness_init(&h, 1);
     harness_client(&h, 1, 1500);
     harness_acquire(&h, 30000, 0, 10000, &o);
@@ -356,10 +344,9 @@ static bool refuse_first_subscribe(struct fake_conn *k,
     return true;
 }
 
-static void rejected_subscription_is_retried(void **state)
+TEST(rejected_subscription_is_retried)
 {
     struct harness h;
-    (void)state;
     harness_init(&h, 1);
     h.nodes[0].script = refuse_first_subscribe;
     harness_client_with(&h, 1,
@@ -426,11 +413,10 @@ static void grant_by_event(struct harness *h, uint64_t index, uint64_t token)
     fake_event(h->nodes[0].subscriber, &e);
 }
 
-static void grant_event_completes_a_wait(void **state)
+TEST(grant_event_completes_a_wait)
 {
     struct harness h;
     struct outcome o;
-    (void)state;
     harness_init(&h, 1);
     h.nodes[0].script = queue_acquires;
     waiting.n = 0;
@@ -454,11 +440,10 @@ static void grant_event_completes_a_wait(void **state)
     harness_deinit(&h);
 }
 
-static void a_wait_survives_a_reconnect_and_a_gap(void **state)
+TEST(a_wait_survives_a_reconnect_and_a_gap)
 {
     struct harness h;
     struct outcome o;
-    (void)state;
     harness_init(&h, 1);
     h.nodes[0].script = queue_acquires;
     h.nodes[0].applied_index = 7;
@@ -523,9 +508,8 @@ static void ask_after_a_gap(int failure, bool is_reset)
 }
 
 /* After an event gap, the client retries the acquire until it gets a response. */
-static void wait_survives_a_lost_retry_after_a_gap(void **state)
+TEST(wait_survives_a_lost_retry_after_a_gap)
 {
-    (void)state;
     ask_after_a_gap(-1, true);
     ask_after_a_gap(-1, false);
     ask_after_a_gap(HF__FAILURE__CODE__BUSY, false);
@@ -546,11 +530,10 @@ static bool tell_first(struct fake_conn *k, const Hf__ClientFrame *f, const Hf__
     return queue_acquires(k, f, command);
 }
 
-static void wait_survives_reelection_of_the_same_leader(void **state)
+TEST(wait_survives_reelection_of_the_same_leader)
 {
     struct harness h;
     struct outcome o, other;
-    (void)state;
     harness_init(&h, 1);
     h.nodes[0].script = queue_acquires;
     h.nodes[0].applied_index = 7;
@@ -576,11 +559,10 @@ static void wait_survives_reelection_of_the_same_leader(void **state)
     harness_deinit(&h);
 }
 
-static void canceled_wait_completes_once(void **state)
+TEST(canceled_wait_completes_once)
 {
     struct harness h;
     struct outcome o;
-    (void)state;
     harness_init(&h, 1);
     h.nodes[0].script = queue_acquires;
     waiting.n = waiting.n_cancels = 0;
@@ -617,11 +599,10 @@ static void canceled_wait_completes_once(void **state)
     harness_deinit(&h);
 }
 
-static void waiting_command_does_not_block_new_commands(void **state)
+TEST(waiting_command_does_not_block_new_commands)
 {
     struct harness h;
     struct outcome o, other;
-    (void)state;
     harness_init(&h, 1);
     h.nodes[0].script = queue_acquires;
     waiting.n = 0;
@@ -644,11 +625,10 @@ static void waiting_command_does_not_block_new_commands(void **state)
 
 /* A long wait is parked: its number is acknowledged so that the session's results do not pile
  * up. */
-static void long_wait_does_not_block_acknowledgements(void **state)
+TEST(long_wait_does_not_block_acknowledgements)
 {
     struct harness h;
     struct outcome o, other;
-    (void)state;
     harness_init(&h, 1);
     h.nodes[0].script = queue_acquires;
     waiting.n = 0;
@@ -672,11 +652,10 @@ static void long_wait_does_not_block_acknowledgements(void **state)
 }
 
 /* After an event gap, a parked (already acknowledged) wait is canceled and requested again. */
-static void a_parked_wait_survives_a_gap(void **state)
+TEST(a_parked_wait_survives_a_gap)
 {
     struct harness h;
     struct outcome o, other;
-    (void)state;
     harness_init(&h, 1);
     h.nodes[0].script = queue_acquires;
     waiting.n = 0;
@@ -702,33 +681,4 @@ static void a_parked_wait_survives_a_gap(void **state)
     assert_true(again->seq > cancel->seq);
     RUN_UNTIL(&h, client_info(h.client).n_pending == 0);
     harness_deinit(&h);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(keepalive_is_sent_every_third_of_the_ttl),
-        cmocka_unit_test(a_silent_cluster_means_jeopardy_then_loss_at_the_deadline),
-        cmocka_unit_test(jeopardy_ends_when_a_keepalive_is_acknowledged),
-        cmocka_unit_test(late_response_extends_no_deadline),
-        cmocka_unit_test(expired_session_fails_its_commands_and_is_replaced),
-        cmocka_unit_test(command_result_can_report_session_expiry),
-        cmocka_unit_test(lapsed_session_is_resumed),
-        cmocka_unit_test(cluster_time_regression_invalidates_the_session),
-        cmocka_unit_test(close_terminates_the_session_and_fails_pending_requests),
-        cmocka_unit_test(closing_does_not_wait_longer_than_the_grace),
-        cmocka_unit_test(abandon_leaves_the_session_open),
-        cmocka_unit_test(a_second_open_does_not_lengthen_the_first_session),
-        cmocka_unit_test(rejected_subscription_is_retried),
-        cmocka_unit_test(deadlines_do_not_mix_the_times_of_two_clusters),
-        cmocka_unit_test(grant_event_completes_a_wait),
-        cmocka_unit_test(a_wait_survives_a_reconnect_and_a_gap),
-        cmocka_unit_test(wait_survives_a_lost_retry_after_a_gap),
-        cmocka_unit_test(wait_survives_reelection_of_the_same_leader),
-        cmocka_unit_test(canceled_wait_completes_once),
-        cmocka_unit_test(waiting_command_does_not_block_new_commands),
-        cmocka_unit_test(long_wait_does_not_block_acknowledgements),
-        cmocka_unit_test(a_parked_wait_survives_a_gap),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

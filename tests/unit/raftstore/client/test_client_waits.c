@@ -1,5 +1,6 @@
 /* Tests that a restarted client process keeps the queue positions of its predecessor. */
 #include "tests/unit/raftstore/client/client_lives.h"
+#include "tests/unit/support/test.h"
 
 static struct {
     uint64_t seq; /* Sequence number of the last queued acquire. */
@@ -52,11 +53,10 @@ static uint64_t begin_to_wait(struct harness *h, struct outcome *o)
     return waiting.seq;
 }
 
-static void queue_position_survives_a_restart(void **state)
+TEST(queue_position_survives_a_restart)
 {
     struct harness h;
     struct outcome o, again;
-    (void)state;
     uint64_t seq = begin_to_wait(&h, &o);
     lives_restart(&h, 5000);
     harness_acquire(&h, 0, LOCK_WAIT_FOREVER, 5000, &again);
@@ -72,11 +72,10 @@ static void queue_position_survives_a_restart(void **state)
     lives_end(&h);
 }
 
-static void waiter_receives_its_grant_without_an_event_subscription(void **state)
+TEST(waiter_receives_its_grant_without_an_event_subscription)
 {
     struct harness h;
     struct outcome o, again;
-    (void)state;
     uint64_t seq = begin_to_wait(&h, &o);
     lives_kill(&h);
     harness_client_with(&h, 1,
@@ -102,11 +101,10 @@ queue_late(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command 
 }
 
 /* The response to a retry arrives after the grant. */
-static void late_response_is_ignored(void **state)
+TEST(late_response_is_ignored)
 {
     struct harness h;
     struct outcome o, again;
-    (void)state;
     uint64_t seq = begin_to_wait(&h, &o);
     h.nodes[0].script = queue_late;
     lives_restart(&h, 5000);
@@ -121,11 +119,10 @@ static void late_response_is_ignored(void **state)
     lives_end(&h);
 }
 
-static void unclaimed_wait_is_canceled(void **state)
+TEST(unclaimed_wait_is_canceled)
 {
     struct harness h;
     struct outcome o;
-    (void)state;
     uint64_t seq = begin_to_wait(&h, &o);
     lives_restart(&h, 5000);
     client_settle(h.client);
@@ -135,12 +132,11 @@ static void unclaimed_wait_is_canceled(void **state)
     lives_end(&h);
 }
 
-static void new_request_does_not_claim_a_canceled_wait(void **state)
+TEST(new_request_does_not_claim_a_canceled_wait)
 {
     struct harness h;
     struct outcome o, again;
     struct client_claimable k;
-    (void)state;
     lives_begin(&h);
     waiting.n = waiting.n_cancels = 0;
     h.nodes[0].script = queue;
@@ -189,11 +185,10 @@ static void park(struct harness *h)
     assert_true(lives_executed(h, LOCK_OP_RELEASE, 1099)->ack_seq > waiting.seq);
 }
 
-static void parked_wait_survives_a_restart(void **state)
+TEST(parked_wait_survives_a_restart)
 {
     struct harness h;
     struct outcome o, again;
-    (void)state;
     uint64_t seq = begin_to_wait(&h, &o);
     park(&h);
     lives_restart(&h, 5000);
@@ -210,11 +205,10 @@ static void parked_wait_survives_a_restart(void **state)
 
 /* The grant event arrives before the wait is claimed, and would not be delivered to the next
  * process. */
-static void parked_wait_granted_before_its_claim_is_requested_again(void **state)
+TEST(parked_wait_granted_before_its_claim_is_requested_again)
 {
     struct harness h;
     struct outcome o, again;
-    (void)state;
     uint64_t seq = begin_to_wait(&h, &o);
     park(&h);
     lives_restart(&h, 5000);
@@ -232,11 +226,10 @@ static void parked_wait_granted_before_its_claim_is_requested_again(void **state
     lives_end(&h);
 }
 
-static void missed_events_are_a_gap(void **state)
+TEST(missed_events_are_a_gap)
 {
     struct harness h;
     struct outcome o, again;
-    (void)state;
     uint64_t seq = begin_to_wait(&h, &o);
     lives_kill(&h);
     h.nodes[0].gap = true;
@@ -247,19 +240,4 @@ static void missed_events_are_a_gap(void **state)
     RUN_UNTIL(&h, waiting.n >= 2);
     assert_int_equal(waiting.seq, seq);
     lives_end(&h);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(queue_position_survives_a_restart),
-        cmocka_unit_test(waiter_receives_its_grant_without_an_event_subscription),
-        cmocka_unit_test(late_response_is_ignored),
-        cmocka_unit_test(unclaimed_wait_is_canceled),
-        cmocka_unit_test(new_request_does_not_claim_a_canceled_wait),
-        cmocka_unit_test(parked_wait_survives_a_restart),
-        cmocka_unit_test(parked_wait_granted_before_its_claim_is_requested_again),
-        cmocka_unit_test(missed_events_are_a_gap),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* Tests the client's warm connections to the nodes that do not lead. Time is virtual. */
 #include "tests/unit/raftstore/client/client_harness.h"
+#include "tests/unit/support/test.h"
 
 #define TICK_MS 1200 /* Longer than the interval of an idle client's connection check. */
 
@@ -49,20 +50,18 @@ static void begin_connected_to_all(struct harness *h)
     assert_int_equal(n_connected(h), 3);
 }
 
-static void test_short_session_uses_one_connection(void **state)
+TEST(test_short_session_uses_one_connection)
 {
     struct harness h;
-    (void)state;
     begin(&h, 10000);
     harness_run_ms(&h, 900);
     assert_int_equal(n_connected(&h), 1);
     harness_deinit(&h);
 }
 
-static void test_no_warm_connection_without_session(void **state)
+TEST(test_no_warm_connection_without_session)
 {
     struct harness h;
-    (void)state;
     begin(&h, 0);
     harness_run_ms(&h, TICK_MS);
     pass_s(&h, 15);
@@ -70,10 +69,9 @@ static void test_no_warm_connection_without_session(void **state)
     harness_deinit(&h);
 }
 
-static void test_no_warm_connection_with_proxy(void **state)
+TEST(test_no_warm_connection_with_proxy)
 {
     struct harness h;
-    (void)state;
     harness_init(&h, 3);
     harness_client_with(
         &h, 7,
@@ -84,11 +82,10 @@ static void test_no_warm_connection_with_proxy(void **state)
     harness_deinit(&h);
 }
 
-static void test_failover_opens_no_connection(void **state)
+TEST(test_failover_opens_no_connection)
 {
     struct harness h;
     struct outcome o;
-    (void)state;
     begin_connected_to_all(&h);
     unsigned before = h.nodes[1].n_connections + h.nodes[2].n_connections;
     harness_lead(&h, 2);
@@ -106,10 +103,9 @@ static void test_failover_opens_no_connection(void **state)
     harness_deinit(&h);
 }
 
-static void test_idle_connection_is_pinged_rarely(void **state)
+TEST(test_idle_connection_is_pinged_rarely)
 {
     struct harness h;
-    (void)state;
     begin_connected_to_all(&h);
     unsigned before = h.nodes[1].n_pings;
     pass_s(&h, 20);
@@ -124,11 +120,10 @@ static void test_idle_connection_is_pinged_rarely(void **state)
     harness_deinit(&h);
 }
 
-static void test_reconnects_are_spread(void **state)
+TEST(test_reconnects_are_spread)
 {
     struct harness h;
     unsigned n_early = 0, rounds = 8;
-    (void)state;
     begin_connected_to_all(&h);
     for (unsigned i = 0; i < rounds; i++) {
         fake_node_reset(&h.nodes[1]);
@@ -144,11 +139,10 @@ static void test_reconnects_are_spread(void **state)
 }
 
 /* The client ignores a former leader's events, so it must not reuse that subscription. */
-static void test_former_primary_is_replaced(void **state)
+TEST(test_former_primary_is_replaced)
 {
     struct harness h;
     struct outcome o;
-    (void)state;
     begin_connected_to_all(&h);
     unsigned before = h.nodes[0].n_connections;
     harness_lead(&h, 1);
@@ -159,18 +153,4 @@ static void test_former_primary_is_replaced(void **state)
     assert_int_equal(h.nodes[0].n_connections, before + 1);
     assert_int_equal(n_connected(&h), 3);
     harness_deinit(&h);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_short_session_uses_one_connection),
-        cmocka_unit_test(test_no_warm_connection_without_session),
-        cmocka_unit_test(test_no_warm_connection_with_proxy),
-        cmocka_unit_test(test_failover_opens_no_connection),
-        cmocka_unit_test(test_idle_connection_is_pinged_rarely),
-        cmocka_unit_test(test_reconnects_are_spread),
-        cmocka_unit_test(test_former_primary_is_replaced),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* Tests the client's subscriptions to paths against a scripted node. */
 #include "tests/unit/raftstore/client/client_harness.h"
+#include "tests/unit/support/test.h"
 
 static void push_at(struct harness *h, uint64_t index, const char *path)
 {
@@ -15,11 +16,10 @@ static void push(struct harness *h, uint64_t index)
     push_at(h, index, "a/b");
 }
 
-static void events_resume_without_loss_or_duplicates(void **state)
+TEST(events_resume_without_loss_or_duplicates)
 {
     struct harness h;
     const char *const prefixes[] = {"a", NULL};
-    (void)state;
     harness_init(&h, 1);
     h.nodes[0].applied_index = 10;
     harness_client_with(&h, 1, (struct client_config){.event_prefixes = prefixes});
@@ -45,13 +45,12 @@ static void events_resume_without_loss_or_duplicates(void **state)
     harness_deinit(&h);
 }
 
-static void one_turn_reads_a_limited_amount(void **state)
+TEST(one_turn_reads_a_limited_amount)
 {
     enum { N = 400, TURN_MAX = 66 }; /* 64 KiB of events with a path of 1000 bytes. */
     struct harness h;
     const char *const prefixes[] = {"", NULL};
     char path[1001] = {0};
-    (void)state;
     memset(path, 'a', sizeof path - 1);
     harness_init(&h, 1);
     harness_client_with(&h, 1, (struct client_config){.event_prefixes = prefixes});
@@ -81,11 +80,10 @@ static void on_watch(void *arg, uint64_t version, uint64_t index)
     watching.index = index;
 }
 
-static void prefixes_are_replaced_without_loss_or_duplicates(void **state)
+TEST(prefixes_are_replaced_without_loss_or_duplicates)
 {
     struct harness h;
     const char *const first[] = {"a"}, *const second[] = {"a", "b/c"};
-    (void)state;
     harness_init(&h, 1);
     h.nodes[0].applied_index = 10;
     watching.n = 0;
@@ -130,11 +128,10 @@ lose_subscribe(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Comm
 
 /* The connection breaks while the replacement is in flight.  The old subscription is resumed, then
  * replaced. */
-static void prefix_replacement_survives_a_reconnect(void **state)
+TEST(prefix_replacement_survives_a_reconnect)
 {
     struct harness h;
     const char *const first[] = {"a"}, *const second[] = {"b"}, *const third[] = {"b", "c"};
-    (void)state;
     harness_init(&h, 1);
     h.nodes[0].applied_index = 10;
     watching.n = 0;
@@ -174,11 +171,10 @@ static void prefix_replacement_survives_a_reconnect(void **state)
     harness_deinit(&h);
 }
 
-static void too_many_prefixes_change_nothing(void **state)
+TEST(too_many_prefixes_change_nothing)
 {
     struct harness h;
     const char *many[CLIENT_PREFIXES_MAX + 1];
-    (void)state;
     harness_init(&h, 1);
     watching.n = 0;
     harness_client_with(&h, 1, (struct client_config){.on_watch = on_watch});
@@ -192,14 +188,13 @@ static void too_many_prefixes_change_nothing(void **state)
 }
 
 /* After a reconnect the node has a different log, which is either shorter or was created later. */
-static void different_log_is_reported_as_a_gap(void **state)
+TEST(different_log_is_reported_as_a_gap)
 {
     static const struct {
         uint64_t index, stamp_ns;
         unsigned n_gaps;
     } table[] = {{500, 7000, 0}, {499, 9000, 1}, {900, 6999, 1}};
     const char *const prefixes[] = {"a", NULL};
-    (void)state;
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
         struct harness h;
         Hf__Event e = HF__EVENT__INIT;
@@ -225,17 +220,4 @@ static void different_log_is_reported_as_a_gap(void **state)
         RUN_UNTIL(&h, h.n_events == 2);
         harness_deinit(&h);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(events_resume_without_loss_or_duplicates),
-        cmocka_unit_test(one_turn_reads_a_limited_amount),
-        cmocka_unit_test(prefixes_are_replaced_without_loss_or_duplicates),
-        cmocka_unit_test(prefix_replacement_survives_a_reconnect),
-        cmocka_unit_test(too_many_prefixes_change_nothing),
-        cmocka_unit_test(different_log_is_reported_as_a_gap),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,7 @@
 #include "tests/unit/raftstore/client/client_harness.h"
 
 #include "raftstore/client/lease.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
 
@@ -33,11 +34,10 @@ granted_lease(struct harness *h, uint64_t ttl_ms, bool keep, struct follower *f)
                             on_lost, f);
 }
 
-static void lease_is_lost_at_its_local_deadline(void **state)
+TEST(lease_is_lost_at_its_local_deadline)
 {
     struct harness h;
     struct follower f;
-    (void)state;
     struct client_lease *l = granted_lease(&h, 200, false, &f);
     uint64_t deadline = client_lease_deadline_boot_ns(l);
     RUN_UNTIL(&h, f.n_lost == 1);
@@ -51,11 +51,10 @@ static void lease_is_lost_at_its_local_deadline(void **state)
     harness_deinit(&h);
 }
 
-static void kept_lease_is_renewed_every_third_of_its_ttl(void **state)
+TEST(kept_lease_is_renewed_every_third_of_its_ttl)
 {
     struct harness h;
     struct follower f;
-    (void)state;
     struct client_lease *l = granted_lease(&h, 900, true, &f);
     uint64_t start = clock_boot_ns(clock_system());
     RUN_UNTIL(&h, fake_find(&h.cluster, LOCK_OP_RENEW, 3) != NULL);
@@ -70,13 +69,12 @@ static void kept_lease_is_renewed_every_third_of_its_ttl(void **state)
     harness_deinit(&h);
 }
 
-static void long_lease_is_renewed_at_the_configured_pace(void **state)
+TEST(long_lease_is_renewed_at_the_configured_pace)
 {
     enum { TTL_MS = 900000, PACE_MS = 300 };
     struct harness h;
     struct follower f = {0};
     struct outcome o;
-    (void)state;
     harness_init(&h, 1);
     harness_client_with(&h, 1,
                         (struct client_config){.session_ttl_ms = 5000, .lease_pace_ms = PACE_MS});
@@ -91,11 +89,10 @@ static void long_lease_is_renewed_at_the_configured_pace(void **state)
     harness_deinit(&h);
 }
 
-static void lease_from_a_late_response_is_renewed_before_its_deadline(void **state)
+TEST(lease_from_a_late_response_is_renewed_before_its_deadline)
 {
     struct harness h;
     struct follower f;
-    (void)state;
     struct client_lease *l = granted_lease(&h, 900000, true, &f);
     client_lease_renewed(l, 1000, 900000, clock_boot_ns(clock_system()) + 200 * NS_PER_S);
     RUN_UNTIL(&h, fake_find(&h.cluster, LOCK_OP_RENEW, 0) != NULL);
@@ -103,11 +100,10 @@ static void lease_from_a_late_response_is_renewed_before_its_deadline(void **sta
     harness_deinit(&h);
 }
 
-static void renewal_is_retried_immediately_in_a_new_session(void **state)
+TEST(renewal_is_retried_immediately_in_a_new_session)
 {
     struct harness h;
     struct follower f;
-    (void)state;
     struct client_lease *l = granted_lease(&h, 900000, false, &f);
     h.cluster.session_ended = h.cluster.session_last;
     client_lease_keep(l, true);
@@ -125,11 +121,10 @@ refuse_renewals(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Com
     return true;
 }
 
-static void cluster_response_overrides_the_local_deadline(void **state)
+TEST(cluster_response_overrides_the_local_deadline)
 {
     struct harness h;
     struct follower f;
-    (void)state;
     struct client_lease *l = granted_lease(&h, 5000, false, &f);
     h.nodes[0].script = refuse_renewals;
     client_lease_keep(l, true); /* Renews immediately. */
@@ -145,11 +140,10 @@ static void cluster_response_overrides_the_local_deadline(void **state)
     harness_deinit(&h);
 }
 
-static void lease_can_be_freed_with_a_renewal_in_flight(void **state)
+TEST(lease_can_be_freed_with_a_renewal_in_flight)
 {
     struct harness h;
     struct follower f;
-    (void)state;
     struct client_lease *l = granted_lease(&h, 5000, false, &f);
     h.nodes[0].mute = true;
     client_lease_keep(l, true);
@@ -163,11 +157,10 @@ static void lease_can_be_freed_with_a_renewal_in_flight(void **state)
 }
 
 /* The responses to two renewals arrive out of order, and the shorter renewal executed last. */
-static void stale_response_does_not_extend_the_lease(void **state)
+TEST(stale_response_does_not_extend_the_lease)
 {
     struct harness h;
     struct follower f;
-    (void)state;
     struct client_lease *l = granted_lease(&h, 5000, false, &f);
     uint64_t now = clock_boot_ns(clock_system());
     client_lease_renewed(l, 2000, 1000, now + NS_PER_S);
@@ -185,11 +178,10 @@ static void stale_response_does_not_extend_the_lease(void **state)
     harness_deinit(&h);
 }
 
-static void a_shorter_renewal_counts_from_when_it_is_sent(void **state)
+TEST(a_shorter_renewal_counts_from_when_it_is_sent)
 {
     struct harness h;
     struct follower f;
-    (void)state;
     struct client_lease *l = granted_lease(&h, 5000, false, &f);
     uint64_t before = client_lease_deadline_boot_ns(l);
     client_lease_shorten(l, 90000);
@@ -204,11 +196,10 @@ static void a_shorter_renewal_counts_from_when_it_is_sent(void **state)
 }
 
 /* The client cannot know which of the two renewals executed first. */
-static void response_does_not_override_a_shorter_renewal_in_flight(void **state)
+TEST(response_does_not_override_a_shorter_renewal_in_flight)
 {
     struct harness h;
     struct follower f;
-    (void)state;
     struct client_lease *l = granted_lease(&h, 5000, false, &f);
     uint64_t now = clock_boot_ns(clock_system());
     client_lease_shorten(l, 1000);
@@ -229,11 +220,10 @@ static void response_does_not_override_a_shorter_renewal_in_flight(void **state)
     harness_deinit(&h);
 }
 
-static void unconfirmed_ttl_counts_from_the_latest_renewal(void **state)
+TEST(unconfirmed_ttl_counts_from_the_latest_renewal)
 {
     struct harness h;
     struct follower f;
-    (void)state;
     struct client_lease *l = granted_lease(&h, 90000, false, &f);
     uint64_t now = clock_boot_ns(clock_system());
     client_lease_shorten(l, 30000);
@@ -246,11 +236,10 @@ static void unconfirmed_ttl_counts_from_the_latest_renewal(void **state)
 }
 
 /* With equal timestamps, the shorter renewal may have executed last. */
-static void shorter_renewal_wins_at_the_same_timestamp(void **state)
+TEST(shorter_renewal_wins_at_the_same_timestamp)
 {
     struct harness h;
     struct follower f;
-    (void)state;
     struct client_lease *l = granted_lease(&h, 5000, false, &f);
     uint64_t now = clock_boot_ns(clock_system());
     client_lease_shorten(l, 1000);
@@ -262,11 +251,10 @@ static void shorter_renewal_wins_at_the_same_timestamp(void **state)
     harness_deinit(&h);
 }
 
-static void only_a_later_renewal_lifts_the_deadline_cap(void **state)
+TEST(only_a_later_renewal_lifts_the_deadline_cap)
 {
     struct harness h;
     struct follower f;
-    (void)state;
     struct client_lease *l = granted_lease(&h, 5000, false, &f);
     uint64_t now = clock_boot_ns(clock_system());
     uint64_t capped = now + 2 * NS_PER_S;
@@ -327,11 +315,10 @@ static void shorten_in_vain(struct harness *h, struct client_lease *l, uint64_t 
 
 /* The client retries until it knows the outcome, because the renewal may shorten any earlier
  * one. */
-static void unanswered_shorter_renewal_is_retried(void **state)
+TEST(unanswered_shorter_renewal_is_retried)
 {
     struct harness h;
     struct follower f;
-    (void)state;
     struct client_lease *l = granted_lease(&h, 30000, false, &f);
     shorten_in_vain(&h, l, 8000);
     uint64_t capped = client_lease_deadline_boot_ns(l);
@@ -354,11 +341,10 @@ static void unanswered_shorter_renewal_is_retried(void **state)
 }
 
 /* The pending renewal must not keep alive a lease that no longer has a user. */
-static void lease_lost_with_an_unconfirmed_renewal_is_released(void **state)
+TEST(lease_lost_with_an_unconfirmed_renewal_is_released)
 {
     struct harness h;
     struct follower f;
-    (void)state;
     struct client_lease *l = granted_lease(&h, 30000, false, &f);
     shorten_in_vain(&h, l, 200);
     RUN_UNTIL(&h, f.n_lost == 1);
@@ -384,12 +370,11 @@ hold_renewals(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Comma
     return true;
 }
 
-static void lease_renewed_too_late_is_released(void **state)
+TEST(lease_renewed_too_late_is_released)
 {
     struct harness h;
     struct follower f;
     Hf__Result r = HF__RESULT__INIT;
-    (void)state;
     struct client_lease *l = granted_lease(&h, 300, false, &f);
     h.nodes[0].script = hold_renewals;
     held_id = 0;
@@ -406,27 +391,4 @@ static void lease_renewed_too_late_is_released(void **state)
     RUN_UNTIL(&h, fake_find(&h.cluster, LOCK_OP_RELEASE, 0) != NULL);
     assert_int_equal(fake_find(&h.cluster, LOCK_OP_RELEASE, 0)->token, 1001);
     harness_deinit(&h);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lease_is_lost_at_its_local_deadline),
-        cmocka_unit_test(kept_lease_is_renewed_every_third_of_its_ttl),
-        cmocka_unit_test(long_lease_is_renewed_at_the_configured_pace),
-        cmocka_unit_test(lease_from_a_late_response_is_renewed_before_its_deadline),
-        cmocka_unit_test(renewal_is_retried_immediately_in_a_new_session),
-        cmocka_unit_test(cluster_response_overrides_the_local_deadline),
-        cmocka_unit_test(lease_can_be_freed_with_a_renewal_in_flight),
-        cmocka_unit_test(stale_response_does_not_extend_the_lease),
-        cmocka_unit_test(a_shorter_renewal_counts_from_when_it_is_sent),
-        cmocka_unit_test(response_does_not_override_a_shorter_renewal_in_flight),
-        cmocka_unit_test(shorter_renewal_wins_at_the_same_timestamp),
-        cmocka_unit_test(unconfirmed_ttl_counts_from_the_latest_renewal),
-        cmocka_unit_test(only_a_later_renewal_lifts_the_deadline_cap),
-        cmocka_unit_test(unanswered_shorter_renewal_is_retried),
-        cmocka_unit_test(lease_lost_with_an_unconfirmed_renewal_is_released),
-        cmocka_unit_test(lease_renewed_too_late_is_released),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "raftstore/net/resolver.h"
+#include "tests/unit/support/test.h"
 
 enum resolver_mode { ANSWERS, FAILS, IS_SILENT };
 
@@ -109,23 +110,20 @@ static void found_again(enum resolver_mode mode)
     end(&h);
 }
 
-static void client_reconnects_while_dns_hangs(void **state)
+TEST(client_reconnects_while_dns_hangs)
 {
-    (void)state;
     found_again(IS_SILENT);
 }
 
-static void client_reconnects_while_dns_fails(void **state)
+TEST(client_reconnects_while_dns_fails)
 {
-    (void)state;
     found_again(FAILS);
 }
 
 /* The client has never connected to the new leader, but resolved its name while DNS worked. */
-static void client_finds_new_leader_while_dns_hangs(void **state)
+TEST(client_finds_new_leader_while_dns_hangs)
 {
     struct harness h;
-    (void)state;
     begin(&h, 2, "127.0.0.1", NULL);
     harness_client(&h, 3, 3000);
     acquired(&h);
@@ -139,11 +137,10 @@ static void client_finds_new_leader_while_dns_hangs(void **state)
     end(&h);
 }
 
-static void client_waits_for_a_slow_dns_response(void **state)
+TEST(client_waits_for_a_slow_dns_response)
 {
     struct harness h;
     struct outcome o;
-    (void)state;
     begin(&h, 1, "127.0.0.1", NULL);
     resolver_set(IS_SILENT);
     harness_client_with(&h, 1,
@@ -158,11 +155,10 @@ static void client_waits_for_a_slow_dns_response(void **state)
     end(&h);
 }
 
-static void client_can_close_while_dns_hangs(void **state)
+TEST(client_can_close_while_dns_hangs)
 {
     struct harness h;
     struct outcome o;
-    (void)state;
     begin(&h, 1, "127.0.0.1", NULL);
     resolver_set(IS_SILENT);
     harness_client(&h, 1, 3000);
@@ -173,11 +169,10 @@ static void client_can_close_while_dns_hangs(void **state)
 }
 
 /* The error must blame the DNS server, not the node. */
-static void error_message_names_dns_as_the_cause(void **state)
+TEST(error_message_names_dns_as_the_cause)
 {
     struct harness h;
     char why[CLIENT_REASON_BYTES], pending[CLIENT_REASON_BYTES];
-    (void)state;
     begin(&h, 1, "127.0.0.1", NULL);
     resolver_set(IS_SILENT);
     harness_client(&h, 1, 3000);
@@ -243,40 +238,21 @@ static void next_address_is_used(bool hole, uint64_t timeout_ms)
 }
 
 /* The connect timeout is much longer than the test waits. */
-static void next_address_is_tried_when_packets_are_dropped(void **state)
+TEST(next_address_is_tried_when_packets_are_dropped)
 {
-    (void)state;
     next_address_is_used(true, 3600000);
 }
 
-static void next_address_is_tried_when_server_does_not_respond(void **state)
+TEST(next_address_is_tried_when_server_does_not_respond)
 {
-    (void)state;
     next_address_is_used(false, 100);
 }
 
-static void next_address_is_tried_when_connection_is_refused(void **state)
+TEST(next_address_is_tried_when_connection_is_refused)
 {
     struct harness h;
-    (void)state;
     begin(&h, 1, "127.0.0.2", "127.0.0.1");
     harness_client(&h, 1, 3000);
     acquired(&h);
     end(&h);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(client_reconnects_while_dns_hangs),
-        cmocka_unit_test(client_reconnects_while_dns_fails),
-        cmocka_unit_test(client_finds_new_leader_while_dns_hangs),
-        cmocka_unit_test(client_waits_for_a_slow_dns_response),
-        cmocka_unit_test(client_can_close_while_dns_hangs),
-        cmocka_unit_test(error_message_names_dns_as_the_cause),
-        cmocka_unit_test(next_address_is_tried_when_packets_are_dropped),
-        cmocka_unit_test(next_address_is_tried_when_server_does_not_respond),
-        cmocka_unit_test(next_address_is_tried_when_connection_is_refused),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,15 +2,10 @@
 #include "tests/unit/raftstore/history/history_harness.h"
 
 #include "raftstore/base/random.h"
+#include "tests/unit/support/test.h"
 
 #include <stdio.h>
 #include <sys/resource.h>
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 
 static const struct lock_record released = {.ending = LOCK_ENDING_RELEASED};
 static const struct lock_record expired = {.ending = LOCK_ENDING_EXPIRED};
@@ -38,9 +33,8 @@ static void hold_names(unsigned n, uint64_t held_ns, struct lock_record record)
     }
 }
 
-static void test_full_history_evicts_only_its_largest_share(void **state)
+TEST(test_full_history_evicts_only_its_largest_share)
 {
-    (void)state;
     history_rig_open(&rig, 2);
     history_rig_hold(&rig, "nightly", NS_PER_MS, job);
     history_rig_hold(&rig, "long", 60 * NS_PER_S, released);
@@ -54,9 +48,8 @@ static void test_full_history_evicts_only_its_largest_share(void **state)
     history_rig_close(&rig);
 }
 
-static void test_hot_lock_is_counted_and_leaves_other_names_complete(void **state)
+TEST(test_hot_lock_is_counted_and_leaves_other_names_complete)
 {
-    (void)state;
     history_rig_open(&rig, 256);
     for (unsigned i = 0; i < 20000; i++)
         history_rig_hold(&rig, i % 2000 == 1999 ? "quiet" : "hot", 50 * NS_PER_US, released);
@@ -67,9 +60,8 @@ static void test_hot_lock_is_counted_and_leaves_other_names_complete(void **stat
     history_rig_close(&rig);
 }
 
-static void test_flood_of_expiring_names_is_counted_and_jobs_are_stored(void **state)
+TEST(test_flood_of_expiring_names_is_counted_and_jobs_are_stored)
 {
-    (void)state;
     history_rig_open(&rig, 256);
     hold_names(50000, 50 * NS_PER_US, expired);
     history_rig_hold(&rig, "nightly", NS_PER_US, job);
@@ -79,9 +71,8 @@ static void test_flood_of_expiring_names_is_counted_and_jobs_are_stored(void **s
     history_rig_close(&rig);
 }
 
-static void test_records_expire_after_thirty_days(void **state)
+TEST(test_records_expire_after_thirty_days)
 {
-    (void)state;
     history_rig_open(&rig, 256);
     history_rig_hold(&rig, "nightly", NS_PER_S, job);
     history_rig_hold(&rig, "other", 29 * DAY_NS, released);
@@ -92,9 +83,8 @@ static void test_records_expire_after_thirty_days(void **state)
     history_rig_close(&rig);
 }
 
-static void test_outage_is_listed_for_thirty_days_and_still_marks_a_longer_hold(void **state)
+TEST(test_outage_is_listed_for_thirty_days_and_still_marks_a_longer_hold)
 {
-    (void)state;
     history_rig_open(&rig, 256);
     history_add_outage(rig.history, rig.at.index + 1, rig.at.stamp_ns + 60 * NS_PER_S, 5000);
     history_rig_hold(&rig, "long", 29 * DAY_NS, released);
@@ -106,9 +96,8 @@ static void test_outage_is_listed_for_thirty_days_and_still_marks_a_longer_hold(
     history_rig_close(&rig);
 }
 
-static void test_replayed_entries_count_once_and_skipped_ones_are_a_gap(void **state)
+TEST(test_replayed_entries_count_once_and_skipped_ones_are_a_gap)
 {
-    (void)state;
     history_rig_open(&rig, 256);
     for (unsigned n = 6000; n <= 7000; n += 1000) {
         history_rig_restart(&rig);
@@ -123,9 +112,8 @@ static void test_replayed_entries_count_once_and_skipped_ones_are_a_gap(void **s
     history_rig_close(&rig);
 }
 
-static void test_jobs_that_ran_once_do_not_displace_the_metrics_of_a_daily_job(void **state)
+TEST(test_jobs_that_ran_once_do_not_displace_the_metrics_of_a_daily_job)
 {
-    (void)state;
     history_rig_open(&rig, 256);
     for (unsigned day = 0; day < 3; day++)
         history_rig_hold(&rig, "nightly", DAY_NS, job);
@@ -145,10 +133,9 @@ static struct history_job only_job(void)
     return history_status(rig.history).jobs[0];
 }
 
-static void test_monthly_job_has_an_interval_that_one_pause_does_not_raise(void **state)
+TEST(test_monthly_job_has_an_interval_that_one_pause_does_not_raise)
 {
     static const unsigned days[] = {31, 30, 31, 92, 30, 31};
-    (void)state;
     history_rig_open(&rig, 256);
     for (unsigned i = 0; i < sizeof days / sizeof days[0]; i++) {
         history_rig_hold(&rig, "job", 0, job);
@@ -161,10 +148,9 @@ static void test_monthly_job_has_an_interval_that_one_pause_does_not_raise(void 
     history_rig_close(&rig);
 }
 
-static void test_restart_derives_the_same_job_metrics_from_random_runs(void **state)
+TEST(test_restart_derives_the_same_job_metrics_from_random_runs)
 {
     struct random dice = {.state = 1};
-    (void)state;
     history_rig_open(&rig, 256);
     for (unsigned i = 1; i <= 1500; i++) {
         struct lock_record r = job;
@@ -186,11 +172,10 @@ static void test_restart_derives_the_same_job_metrics_from_random_runs(void **st
     history_rig_close(&rig);
 }
 
-static void test_burst_of_job_names_does_not_evict_all_records(void **state)
+TEST(test_burst_of_job_names_does_not_evict_all_records)
 {
     static const uint8_t root_directory[RECORD_MODE_BYTES] = {[8] = 0xff, [9] = 0x41};
     char path[801];
-    (void)state;
     history_rig_open(&rig, 8);
     history_rig_hold(&rig, "long", 60 * NS_PER_S, released);
     /* One command ends all these holds, as the close of a session does, so they form one batch. */
@@ -218,9 +203,8 @@ static struct history_result search(const char *path, Hf__Query query)
     return result;
 }
 
-static void test_missed_period_is_also_a_gap_for_earlier_times(void **state)
+TEST(test_missed_period_is_also_a_gap_for_earlier_times)
 {
-    (void)state;
     history_rig_open(&rig, 256);
     history_rig_hold(&rig, "other", DAY_NS, released);
     Hf__Query q = {.until_ns = history_rig_wall_ns(&rig, DAY_NS / 2)};
@@ -230,9 +214,8 @@ static void test_missed_period_is_also_a_gap_for_earlier_times(void **state)
     history_rig_close(&rig);
 }
 
-static void test_step_thins_out_a_busy_name_but_keeps_its_failure(void **state)
+TEST(test_step_thins_out_a_busy_name_but_keeps_its_failure)
 {
-    (void)state;
     history_rig_open(&rig, 256);
     for (unsigned i = 0; i < 1000; i++)
         history_rig_hold(&rig, i == 7 ? "quiet" : "hot", NS_PER_S, i == 505 ? expired : released);
@@ -248,9 +231,8 @@ static long peak_kib(void)
 }
 
 /* This test runs first, because it reads the peak memory of the process. */
-static void test_summary_does_not_keep_all_names_in_memory(void **state)
+TEST(test_summary_does_not_keep_all_names_in_memory)
 {
-    (void)state;
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
     skip(); /* The sanitizer adds its own memory. */
 #endif
@@ -266,11 +248,10 @@ static void test_summary_does_not_keep_all_names_in_memory(void **state)
     history_rig_close(&rig);
 }
 
-static void test_every_page_of_a_summary_is_ranked_by_time_waited(void **state)
+TEST(test_every_page_of_a_summary_is_ranked_by_time_waited)
 {
     enum { NAMES = 17000 }; /* More than one pass ranks. */
     static const unsigned cursors[] = {0, 1000, 15384, 16000, 16384, NAMES};
-    (void)state;
     history_rig_open(&rig, 256);
     for (unsigned i = 0; i < 2 * NAMES; i++) {
         char path[32];
@@ -291,11 +272,10 @@ static void test_every_page_of_a_summary_is_ranked_by_time_waited(void **state)
     history_rig_close(&rig);
 }
 
-static void test_steps_of_a_recent_period_do_not_grow_with_the_history(void **state)
+TEST(test_steps_of_a_recent_period_do_not_grow_with_the_history)
 {
     static const char *const paths[] = {"", "orders", "orders/7"};
     uint64_t n_steps[2] = {0};
-    (void)state;
     history_rig_open(&rig, 256);
     for (unsigned round = 0; round < 2; round++) {
         hold_names(round == 0 ? 2000 : 30000, NS_PER_S, released);
@@ -312,10 +292,9 @@ static void test_steps_of_a_recent_period_do_not_grow_with_the_history(void **st
     history_rig_close(&rig);
 }
 
-static void test_period_includes_older_holds_that_reach_into_it(void **state)
+TEST(test_period_includes_older_holds_that_reach_into_it)
 {
     struct lock_record old = {.token = 2, .ending = LOCK_ENDING_RELEASED};
-    (void)state;
     history_rig_open(&rig, 256);
     rig.at.index = old.token;
     history_rig_hold(&rig, "orders/open", NS_PER_S, (struct lock_record){0});
@@ -338,10 +317,9 @@ static void test_period_includes_older_holds_that_reach_into_it(void **state)
     history_rig_close(&rig);
 }
 
-static void test_canceled_search_stops_and_leaves_the_history_usable(void **state)
+TEST(test_canceled_search_stops_and_leaves_the_history_usable)
 {
     struct history_result result;
-    (void)state;
     history_rig_open(&rig, 256);
     hold_names(5000, NS_PER_S, released);
     struct history_task *task = history_rig_task(&(Hf__Query){.summary = true}, &result);
@@ -353,11 +331,10 @@ static void test_canceled_search_stops_and_leaves_the_history_usable(void **stat
     history_rig_close(&rig);
 }
 
-static void test_present_holds_of_a_search_do_not_displace_records(void **state)
+TEST(test_present_holds_of_a_search_do_not_displace_records)
 {
     static const char note[1 << 20];
     struct history_result result;
-    (void)state;
     history_rig_open(&rig, 256);
     struct history_task *task = history_rig_task(&(Hf__Query){.token = 1}, &result);
     for (uint64_t token = 1; token <= 65; token++)
@@ -368,29 +345,4 @@ static void test_present_holds_of_a_search_do_not_displace_records(void **state)
     history_rig_hold(&rig, "nightly", NS_PER_S, job);
     assert_int_equal(n_records("nightly"), 1);
     history_rig_close(&rig);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_summary_does_not_keep_all_names_in_memory),
-        cmocka_unit_test(test_full_history_evicts_only_its_largest_share),
-        cmocka_unit_test(test_hot_lock_is_counted_and_leaves_other_names_complete),
-        cmocka_unit_test(test_flood_of_expiring_names_is_counted_and_jobs_are_stored),
-        cmocka_unit_test(test_records_expire_after_thirty_days),
-        cmocka_unit_test(test_outage_is_listed_for_thirty_days_and_still_marks_a_longer_hold),
-        cmocka_unit_test(test_replayed_entries_count_once_and_skipped_ones_are_a_gap),
-        cmocka_unit_test(test_jobs_that_ran_once_do_not_displace_the_metrics_of_a_daily_job),
-        cmocka_unit_test(test_monthly_job_has_an_interval_that_one_pause_does_not_raise),
-        cmocka_unit_test(test_restart_derives_the_same_job_metrics_from_random_runs),
-        cmocka_unit_test(test_missed_period_is_also_a_gap_for_earlier_times),
-        cmocka_unit_test(test_step_thins_out_a_busy_name_but_keeps_its_failure),
-        cmocka_unit_test(test_burst_of_job_names_does_not_evict_all_records),
-        cmocka_unit_test(test_every_page_of_a_summary_is_ranked_by_time_waited),
-        cmocka_unit_test(test_steps_of_a_recent_period_do_not_grow_with_the_history),
-        cmocka_unit_test(test_period_includes_older_holds_that_reach_into_it),
-        cmocka_unit_test(test_canceled_search_stops_and_leaves_the_history_usable),
-        cmocka_unit_test(test_present_holds_of_a_search_do_not_displace_records),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

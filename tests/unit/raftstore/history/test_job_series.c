@@ -1,14 +1,9 @@
 /* Jobs with unique names neither displace the metrics of other jobs, nor create series without bound. */
 #include "tests/unit/raftstore/history/history_harness.h"
+#include "tests/unit/support/test.h"
 
 #include <stdio.h>
 #include <stdlib.h>
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 
 #define NAMES_MAX 1500u
 
@@ -73,12 +68,11 @@ static unsigned flood(unsigned n, unsigned n_runs, unsigned status)
     return n_seen;
 }
 
-static void test_unique_names_are_bounded_and_leave_real_jobs_their_metrics(void **state)
+TEST(test_unique_names_are_bounded_and_leave_real_jobs_their_metrics)
 {
     static const struct {
         unsigned n_runs, status, n_series;
     } floods[] = {{1, 0, 500}, {1, 1, 600}, {2, 0, 550}, {2, 1, 650}, {3, 1, 850}};
-    (void)state;
     for (size_t i = 0; i < sizeof floods / sizeof floods[0]; i++) {
         history_rig_open(&rig, 2);
         for (unsigned month = 0; month < 3; month++) {
@@ -97,9 +91,8 @@ static void test_unique_names_are_bounded_and_leave_real_jobs_their_metrics(void
     }
 }
 
-static void test_new_daily_job_gets_metrics_although_its_user_floods(void **state)
+TEST(test_new_daily_job_gets_metrics_although_its_user_floods)
 {
-    (void)state;
     history_rig_open(&rig, 256);
     (void)flood(900, 3, 1);
     rig.at.stamp_ns += 2 * DAY_NS;
@@ -114,9 +107,8 @@ static void test_new_daily_job_gets_metrics_although_its_user_floods(void **stat
     history_rig_close(&rig);
 }
 
-static void test_flood_beyond_the_rate_of_records_hides_no_run_of_a_real_job(void **state)
+TEST(test_flood_beyond_the_rate_of_records_hides_no_run_of_a_real_job)
 {
-    (void)state;
     history_rig_open(&rig, 256);
     run("shop", "nightly", 0, DAY_NS);
     assert_int_not_equal(metrics("nightly").success_ns, 0);
@@ -133,9 +125,8 @@ static void test_flood_beyond_the_rate_of_records_hides_no_run_of_a_real_job(voi
     history_rig_close(&rig);
 }
 
-static void test_each_login_has_its_own_slots_whatever_its_owner_ids(void **state)
+TEST(test_each_login_has_its_own_slots_whatever_its_owner_ids)
 {
-    (void)state;
     history_rig_open(&rig, 256);
     for (unsigned i = 0; i < 600; i++) {
         char owner[32];
@@ -151,9 +142,8 @@ static void test_each_login_has_its_own_slots_whatever_its_owner_ids(void **stat
     history_rig_close(&rig);
 }
 
-static void test_forgotten_jobs_free_their_slots(void **state)
+TEST(test_forgotten_jobs_free_their_slots)
 {
-    (void)state;
     history_rig_open(&rig, 256);
     assert_int_equal(flood(600, 1, 0), 500);
     rig.at.stamp_ns += 131 * DAY_NS;
@@ -162,16 +152,4 @@ static void test_forgotten_jobs_free_their_slots(void **state)
     run("shop", "new", 0, 0);
     assert_int_not_equal(metrics("new").success_ns, 0);
     history_rig_close(&rig);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_unique_names_are_bounded_and_leave_real_jobs_their_metrics),
-        cmocka_unit_test(test_new_daily_job_gets_metrics_although_its_user_floods),
-        cmocka_unit_test(test_flood_beyond_the_rate_of_records_hides_no_run_of_a_real_job),
-        cmocka_unit_test(test_each_login_has_its_own_slots_whatever_its_owner_ids),
-        cmocka_unit_test(test_forgotten_jobs_free_their_slots),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

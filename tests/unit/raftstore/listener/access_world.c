@@ -1,11 +1,5 @@
 #include "tests/unit/raftstore/listener/access_world.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "tests/unit/support/test.h"
 
 static const char policy_text[] =
     "{\"version\": 1, \"roles\": {"

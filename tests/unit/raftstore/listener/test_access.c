@@ -1,14 +1,8 @@
 /* Tests the authorization of commands (raftstore/listener/access*.c), with and without a policy. */
 #include "tests/unit/raftstore/listener/access_world.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
-static void test_commands_are_authorized_by_path(void **state)
+TEST(test_commands_are_authorized_by_path)
 {
     enum { WEB, GATEWAY, AUDITOR, ROOT };
     static const struct {
@@ -83,7 +77,6 @@ static void test_commands_are_authorized_by_path(void **state)
         {ROOT, LOCK_OP_WRITE, "web/x", NULL, ACCESS_NO},
     };
     struct world w;
-    (void)state;
     begin(&w);
     struct access who[] = {access_of(&w, &web1), access_of(&w, &gateway), access_of(&w, &auditor),
                            access_of(&w, &root)};
@@ -106,7 +99,7 @@ static void test_commands_are_authorized_by_path(void **state)
     end(&w);
 }
 
-static void test_certificate_kind_decides_without_a_policy(void **state)
+TEST(test_certificate_kind_decides_without_a_policy)
 {
     static const struct identity other = {IDENTITY_MOUNT, 0, "other"};
     static const struct {
@@ -130,7 +123,6 @@ static void test_certificate_kind_decides_without_a_policy(void **state)
         {&web1, LOCK_OP_SESSION_OPEN, "web:1", ACCESS_NO},
         {&other, LOCK_OP_ACQUIRE, "", ACCESS_YES},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct access a = {0};
         struct access_state nothing = {0};
@@ -152,12 +144,11 @@ static void test_certificate_kind_decides_without_a_policy(void **state)
 }
 
 /* A client on the Unix socket has no certificate, even if the node has a policy. */
-static void test_unix_socket_client_acts_as_the_node_user(void **state)
+TEST(test_unix_socket_client_acts_as_the_node_user)
 {
     struct world w;
     struct access a = {0};
     struct access_denial denial;
-    (void)state;
     begin(&w);
     access_update(&a, NULL, w.policy);
     struct access_state there = leader(&w);
@@ -168,11 +159,10 @@ static void test_unix_socket_client_acts_as_the_node_user(void **state)
     end(&w);
 }
 
-static void test_client_may_use_only_its_own_sessions(void **state)
+TEST(test_client_may_use_only_its_own_sessions)
 {
     struct world w;
     struct access_denial denial;
-    (void)state;
     begin(&w);
     struct access a = access_of(&w, &web1), g = access_of(&w, &gateway), e = access_of(&w, &eve),
                   n = access_of(&w, &node1), r = access_of(&w, &root);
@@ -246,11 +236,10 @@ static void test_client_may_use_only_its_own_sessions(void **state)
     end(&w);
 }
 
-static void test_hold_named_by_token_is_authorized_by_its_real_path(void **state)
+TEST(test_hold_named_by_token_is_authorized_by_its_real_path)
 {
     struct world w;
     struct access_denial denial;
-    (void)state;
     begin(&w);
     uint64_t in_db = hold(&w, w.session_gateway, "db/x", "og");
     uint64_t in_web = hold(&w, w.session_gateway, "web/x", "og");
@@ -338,12 +327,11 @@ static uint64_t lease(struct world *w, const char *path)
     return r.token;
 }
 
-static void test_file_named_by_number_is_authorized_by_its_real_path(void **state)
+TEST(test_file_named_by_number_is_authorized_by_its_real_path)
 {
     static const enum lock_op ops[] = {LOCK_OP_WRITE, LOCK_OP_REMOVE, LOCK_OP_LINK, LOCK_OP_RENAME};
     struct world w;
     struct access_denial denial;
-    (void)state;
     begin(&w);
     uint64_t in_db = write_file(&w, "db/f", 0), in_web = write_file(&w, "web/f", 0);
     /* A lease in db/ whose file has another name in web/, by link(2). */
@@ -381,11 +369,10 @@ static void test_file_named_by_number_is_authorized_by_its_real_path(void **stat
     end(&w);
 }
 
-static void test_own_hold_can_be_released_under_any_policy(void **state)
+TEST(test_own_hold_can_be_released_under_any_policy)
 {
     struct world w;
     struct access_denial denial;
-    (void)state;
     begin(&w);
     uint64_t mine = hold(&w, w.session_web1, "old/x", "ow");
     uint64_t yours = hold(&w, w.session_gateway, "old/y", "og");
@@ -416,11 +403,10 @@ static void test_own_hold_can_be_released_under_any_policy(void **state)
 }
 
 /* An acquire that is part of SESSION_OPEN needs the same rights as a separate one. */
-static void test_open_with_acquire_needs_the_acquire_permission(void **state)
+TEST(test_open_with_acquire_needs_the_acquire_permission)
 {
     struct world w;
     struct access_denial denial;
-    (void)state;
     begin(&w);
     struct access a = access_of(&w, &gateway);
     struct access_state ready = leader(&w);
@@ -431,19 +417,4 @@ static void test_open_with_acquire_needs_the_acquire_permission(void **state)
     assert_int_equal(access_command(&a, &ready, &forbidden, &denial), ACCESS_UNRESOLVED);
     access_deinit(&a);
     end(&w);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_commands_are_authorized_by_path),
-        cmocka_unit_test(test_open_with_acquire_needs_the_acquire_permission),
-        cmocka_unit_test(test_certificate_kind_decides_without_a_policy),
-        cmocka_unit_test(test_unix_socket_client_acts_as_the_node_user),
-        cmocka_unit_test(test_client_may_use_only_its_own_sessions),
-        cmocka_unit_test(test_hold_named_by_token_is_authorized_by_its_real_path),
-        cmocka_unit_test(test_file_named_by_number_is_authorized_by_its_real_path),
-        cmocka_unit_test(test_own_hold_can_be_released_under_any_policy),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,15 +2,10 @@
 #include "tests/unit/raftstore/listener/access_world.h"
 
 #include "raftstore/wire/pack.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 /* The client is web1, which may use "web" but not "db". */
 struct fixture {
@@ -111,7 +106,7 @@ ask(struct fixture *f, Hf__Query__What what, const char *hint, uint64_t parent_i
     return access_query(&f->a, f->w.table, &q, &f->denial);
 }
 
-static void test_commands_ignore_the_hint(void **state)
+TEST(test_commands_ignore_the_hint, set_up, tear_down)
 {
     const enum lock_op ops[] = {LOCK_OP_ACQUIRE, LOCK_OP_RENEW, LOCK_OP_RELEASE, LOCK_OP_WRITE,
                                 LOCK_OP_REMOVE,  LOCK_OP_MKDIR, LOCK_OP_RMDIR,   LOCK_OP_SETATTR};
@@ -133,7 +128,7 @@ static void test_commands_ignore_the_hint(void **state)
     assert_int_equal(check(f, c), ACCESS_NO);
 }
 
-static void test_only_the_log_names_the_resolved_path(void **state)
+TEST(test_only_the_log_names_the_resolved_path, set_up, tear_down)
 {
     struct fixture *f = *state;
     struct access_log log = {0};
@@ -146,7 +141,7 @@ static void test_only_the_log_names_the_resolved_path(void **state)
     buf_deinit(&sentence);
 }
 
-static void test_unknown_ids_are_not_submitted(void **state)
+TEST(test_unknown_ids_are_not_submitted, set_up, tear_down)
 {
     struct fixture *f = *state;
     struct lock_command c = request(f, LOCK_OP_ACQUIRE, "web/x", f->db + 1, 0);
@@ -163,7 +158,7 @@ static void test_unknown_ids_are_not_submitted(void **state)
     assert_int_equal(check(f, c), ACCESS_UNRESOLVED);
 }
 
-static void test_hard_link_does_not_open_a_denied_name(void **state)
+TEST(test_hard_link_does_not_open_a_denied_name, set_up, tear_down)
 {
     struct fixture *f = *state;
     struct lock_command c = command(f->w.session_gateway, LOCK_OP_LINK, "web/f", "db/link");
@@ -177,7 +172,7 @@ static void test_hard_link_does_not_open_a_denied_name(void **state)
     assert_int_equal(check(f, c), ACCESS_NO);
 }
 
-static void test_removed_file_is_authorized_by_its_last_path(void **state)
+TEST(test_removed_file_is_authorized_by_its_last_path, set_up, tear_down)
 {
     struct fixture *f = *state;
     remove_file(f, "web/f", f->web);
@@ -192,7 +187,7 @@ static void test_removed_file_is_authorized_by_its_last_path(void **state)
     assert_int_equal(check(f, request(f, LOCK_OP_ACQUIRE, "db/f", f->db, f->db_file)), ACCESS_NO);
 }
 
-static void test_holder_keeps_control_of_a_removed_file(void **state)
+TEST(test_holder_keeps_control_of_a_removed_file, set_up, tear_down)
 {
     struct fixture *f = *state;
     char path[64];
@@ -208,7 +203,7 @@ static void test_holder_keeps_control_of_a_removed_file(void **state)
     assert_int_equal(check(f, c), ACCESS_NO);
 }
 
-static void test_queries_ignore_the_hint(void **state)
+TEST(test_queries_ignore_the_hint, set_up, tear_down)
 {
     struct fixture *f = *state;
     assert_int_equal(ask(f, HF__QUERY__WHAT__SHOW, "db/x", f->web, 0), ACCESS_YES);
@@ -219,7 +214,7 @@ static void test_queries_ignore_the_hint(void **state)
     assert_true(f->denial.is_resolved);
 }
 
-static void test_events_of_removed_files(void **state)
+TEST(test_events_of_removed_files, set_up, tear_down)
 {
     struct fixture *f = *state;
     char web_path[64], db_path[64];
@@ -240,21 +235,4 @@ static void test_events_of_removed_files(void **state)
     assert_null(access_effect(&f->a, f->w.table, own, &e, &room));
     e.session_id = own;
     assert_ptr_equal(access_effect(&f->a, f->w.table, own, &e, &room), &e);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_commands_ignore_the_hint),
-        TEST(test_only_the_log_names_the_resolved_path),
-        TEST(test_unknown_ids_are_not_submitted),
-        TEST(test_hard_link_does_not_open_a_denied_name),
-        TEST(test_removed_file_is_authorized_by_its_last_path),
-        TEST(test_holder_keeps_control_of_a_removed_file),
-        TEST(test_queries_ignore_the_hint),
-        TEST(test_events_of_removed_files),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,15 +2,9 @@
  */
 #include "tests/unit/raftstore/listener/access_world.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "raftstore/wire/pack.h"
 #include "tests/unit/support/support.h"
+#include "tests/unit/support/test.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,7 +23,7 @@ static enum access_decision ask(struct access *a,
     return access_query(a, table, &q, &denial);
 }
 
-static void test_queries_are_authorized(void **state)
+TEST(test_queries_are_authorized)
 {
     static const struct {
         Hf__Query__What what;
@@ -56,7 +50,6 @@ static void test_queries_are_authorized(void **state)
         {(Hf__Query__What)99, "web", false, false, false, false},
     };
     struct world w;
-    (void)state;
     begin(&w);
     struct access a = access_of(&w, &web1), g = access_of(&w, &gateway),
                   u = access_of(&w, &auditor), r = access_of(&w, &root), b = access_of(&w, &web2);
@@ -129,13 +122,12 @@ static void expect_list(struct world *w,
     buf_deinit(&l.text);
 }
 
-static void test_lists_omit_denied_entries(void **state)
+TEST(test_lists_omit_denied_entries)
 {
     static const char *const paths[] = {
         "web/a",        "web/secret/x", "web/z",     "web2", "web!",       "db/x",
         "ops/deep/a/b", "ops/deep/c",   "ops/other", "a",    "web/sub/d/e"};
     struct world w;
-    (void)state;
     begin(&w);
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++)
         (void)hold(&w, w.session_gateway, paths[i], "o");
@@ -174,7 +166,7 @@ static void test_lists_omit_denied_entries(void **state)
 }
 
 /* An allowed name is listed in every spelling, and a denied name in none. */
-static void test_list_filter_applies_to_every_spelling(void **state)
+TEST(test_list_filter_applies_to_every_spelling)
 {
     static const char *const paths[] = {"b/x",
                                         "cafe\u0301/a",
@@ -184,7 +176,6 @@ static void test_list_filter_applies_to_every_spelling(void **state)
                                         "cafe/c",
                                         "d"};
     struct world w;
-    (void)state;
     begin(&w);
     access_policy_unref(w.policy);
     w.policy = load("{\"version\":1,\"roles\":{\"r\":{"
@@ -207,11 +198,10 @@ static void test_list_filter_applies_to_every_spelling(void **state)
 }
 
 /* With a page size of one, each visible entry appears exactly once. */
-static void test_pagination_skips_hidden_entries(void **state)
+TEST(test_pagination_skips_hidden_entries)
 {
     struct world w;
     char path[64], want[64];
-    (void)state;
     begin(&w);
     for (int i = 0; i < 60; i++) {
         (void)snprintf(path, sizeof path, "%s/%03d",
@@ -233,7 +223,7 @@ static void test_pagination_skips_hidden_entries(void **state)
     end(&w);
 }
 
-static void test_events_are_filtered_by_the_policy(void **state)
+TEST(test_events_are_filtered_by_the_policy)
 {
     static const struct {
         const char *path, *path2;
@@ -264,7 +254,6 @@ static void test_events_are_filtered_by_the_policy(void **state)
         {"", "", LOCK_EFFECT_SESSION_ENDED, 1, "", LOCK_EFFECT_SESSION_ENDED},
     };
     struct world w;
-    (void)state;
     begin(&w);
     struct access a = access_of(&w, &web1), u = access_of(&w, &auditor);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -295,11 +284,10 @@ static void test_events_are_filtered_by_the_policy(void **state)
 }
 
 /* Connections share the old policy, which is freed when the last of them drops it. */
-static void test_policy_update_applies_immediately(void **state)
+TEST(test_policy_update_applies_immediately)
 {
     struct world w;
     struct access_denial denial;
-    (void)state;
     begin(&w);
     struct access a = access_of(&w, &web1), again = access_of(&w, &web1);
     struct access_state there = leader(&w);
@@ -322,11 +310,10 @@ static void test_policy_update_applies_immediately(void **state)
 
 /* If the retry were denied, the request would stay queued and later get the lock without the
  * client's knowledge. */
-static void test_retry_of_a_queued_request_survives_a_policy_change(void **state)
+TEST(test_retry_of_a_queued_request_survives_a_policy_change)
 {
     struct world w;
     struct access_denial denial;
-    (void)state;
     begin(&w);
     struct access a = access_of(&w, &web1);
     struct access_state there = leader(&w);
@@ -352,12 +339,11 @@ static void test_retry_of_a_queued_request_survives_a_policy_change(void **state
     end(&w);
 }
 
-static void test_denial_log_is_rate_limited(void **state)
+TEST(test_denial_log_is_rate_limited)
 {
     struct world w;
     struct access_log log = {0};
     struct access_denial denial = {.verb = POLICY_ACQUIRE, .path = bytes_str("a\nb")};
-    (void)state;
     begin(&w);
     struct access a = access_of(&w, &web1);
     for (int i = 0; i < 1000; i++) {
@@ -376,19 +362,4 @@ static void test_denial_log_is_rate_limited(void **state)
     buf_deinit(&sentence);
     access_deinit(&a);
     end(&w);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_queries_are_authorized),
-        cmocka_unit_test(test_lists_omit_denied_entries),
-        cmocka_unit_test(test_list_filter_applies_to_every_spelling),
-        cmocka_unit_test(test_pagination_skips_hidden_entries),
-        cmocka_unit_test(test_events_are_filtered_by_the_policy),
-        cmocka_unit_test(test_policy_update_applies_immediately),
-        cmocka_unit_test(test_retry_of_a_queued_request_survives_a_policy_change),
-        cmocka_unit_test(test_denial_log_is_rate_limited),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,17 +3,13 @@
 #include "raftstore/listener/histogram.h"
 
 #include "raftstore/wire/pack.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-
-#include <cmocka.h>
 
 /* A subscriber that records its events. */
 struct sink {
@@ -95,7 +91,7 @@ static uint64_t drain(struct events *e)
     return n_max;
 }
 
-static void test_subscribers_receive_events_by_prefix(void **state)
+TEST(test_subscribers_receive_events_by_prefix)
 {
     static const struct {
         const char *prefix, *path;
@@ -105,7 +101,6 @@ static void test_subscribers_receive_events_by_prefix(void **state)
         {"a", "a/b", true},  {"a", "ab", false},       {"a", "", false},
         {"a/b", "a", false}, {"a/b", "a/b/c/d", true}, {"a/b", "a/bc", false},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct events *e = events_new();
         struct sink s = {0};
@@ -123,11 +118,10 @@ static void test_subscribers_receive_events_by_prefix(void **state)
     }
 }
 
-static void test_rename_matches_both_names(void **state)
+TEST(test_rename_matches_both_names)
 {
     struct events *e = events_new();
     struct sink s = {0};
-    (void)state;
     struct lock_effect effect = {
         .type = LOCK_EFFECT_RENAMED, .path = bytes_str("old"), .path2 = bytes_str("new")};
     struct lock_effects effects = {.list = &effect, .n = 1};
@@ -138,11 +132,10 @@ static void test_rename_matches_both_names(void **state)
     events_free(e);
 }
 
-static void test_new_subscription_replaces_the_old_one(void **state)
+TEST(test_new_subscription_replaces_the_old_one)
 {
     struct events *e = events_new();
     struct sink s = {0};
-    (void)state;
     subscribe(e, &s, 7, "x", 0);
     subscribe(e, &s, 8, NULL, 0);
     assert_int_equal(events_n_subs(e), 1);
@@ -155,11 +148,10 @@ static void test_new_subscription_replaces_the_old_one(void **state)
     events_free(e);
 }
 
-static void test_each_of_many_sessions_receives_only_its_event(void **state)
+TEST(test_each_of_many_sessions_receives_only_its_event)
 {
     struct events *e = events_new();
     struct sink *sinks = calloc(3000, sizeof *sinks);
-    (void)state;
     for (uint64_t i = 0; i < 3000; i++)
         subscribe(e, &sinks[i], i + 1, NULL, 0);
     for (uint64_t i = 0; i < 3000; i++)
@@ -174,11 +166,10 @@ static void test_each_of_many_sessions_receives_only_its_event(void **state)
 }
 
 /* A replay skips chunks by a filter of their sessions, which must never hide an event. */
-static void test_replay_finds_every_session(void **state)
+TEST(test_replay_finds_every_session)
 {
     enum { SESSIONS = 5000 };
     struct events *e = events_new();
-    (void)state;
     for (uint64_t i = 0; i < UINT64_C(2) * SESSIONS; i++)
         add(e, i + 1, i % SESSIONS + 1, "a");
     for (uint64_t id = 1; id <= SESSIONS + 1; id++) {
@@ -193,11 +184,10 @@ static void test_replay_finds_every_session(void **state)
 }
 
 /* The ring reports the gap and replays the remaining events in order. */
-static void test_full_ring_drops_the_oldest_events(void **state)
+TEST(test_full_ring_drops_the_oldest_events)
 {
     struct events *e = events_new();
     uint64_t n = EVENTS_RECORDS_MAX + 5000;
-    (void)state;
     assert_int_equal(events_bytes(e), 0);
     for (uint64_t i = 1; i <= n; i++)
         add(e, i, 5, i % 2 == 0 ? "even" : "odd");
@@ -216,10 +206,9 @@ static void test_full_ring_drops_the_oldest_events(void **state)
     events_free(e);
 }
 
-static void test_ring_frees_the_memory_of_old_events(void **state)
+TEST(test_ring_frees_the_memory_of_old_events)
 {
     struct events *e = events_new();
-    (void)state;
     const uint64_t uptime_ms = 10 * EVENTS_AGE_MS;
     for (uint64_t i = 1; i <= 5000; i++)
         add(e, i, 5, "p");
@@ -237,13 +226,12 @@ static void test_ring_frees_the_memory_of_old_events(void **state)
     events_free(e);
 }
 
-static void test_too_many_prefixes_are_rejected(void **state)
+TEST(test_too_many_prefixes_are_rejected)
 {
     struct events *e = events_new();
     struct sink s = {0};
     Hf__Subscribe request = HF__SUBSCRIBE__INIT;
     ProtobufCBinaryData prefixes[EVENTS_PREFIXES_MAX + 1];
-    (void)state;
     for (size_t i = 0; i <= EVENTS_PREFIXES_MAX; i++)
         prefixes[i] = pack_binary(bytes_str("p"));
     request.prefixes = prefixes;
@@ -263,11 +251,10 @@ static void free_watchers(struct events *e, struct sink *sinks)
     free(sinks);
 }
 
-static void test_watchers_of_other_prefixes_add_few_steps(void **state)
+TEST(test_watchers_of_other_prefixes_add_few_steps)
 {
     struct events *e = events_new();
     struct sink *sinks = calloc(WATCHERS, sizeof *sinks);
-    (void)state;
     for (unsigned i = 0; i < WATCHERS; i++) {
         char prefix[32];
         (void)snprintf(prefix, sizeof prefix, "services/web%u", i);
@@ -282,14 +269,13 @@ static void test_watchers_of_other_prefixes_add_few_steps(void **state)
     free_watchers(e, sinks);
 }
 
-static void test_overlapping_prefixes_deliver_an_event_once(void **state)
+TEST(test_overlapping_prefixes_deliver_an_event_once)
 {
     static const char *const paths[] = {"a/b", "z", "a-b", "a", "a/b", "a/b/c"};
     struct events *e = events_new();
     struct sink s = {.sub = {.deliver = sink_deliver, .arg = &s}};
     Hf__Subscribe request = HF__SUBSCRIBE__INIT;
     ProtobufCBinaryData prefixes[6];
-    (void)state;
     for (request.prefixes = prefixes; request.n_prefixes < 6; request.n_prefixes++)
         prefixes[request.n_prefixes] = pack_binary(bytes_str(paths[request.n_prefixes]));
     add(e, 1, 9, "a/b/c");
@@ -303,12 +289,11 @@ static void test_overlapping_prefixes_deliver_an_event_once(void **state)
     events_free(e);
 }
 
-static void test_watchers_of_one_prefix_are_served_over_several_turns(void **state)
+TEST(test_watchers_of_one_prefix_are_served_over_several_turns)
 {
     struct events *e = events_new();
     struct sink *sinks = calloc(WATCHERS, sizeof *sinks), owner = {0};
     uint64_t index = 0;
-    (void)state;
     for (unsigned i = 0; i < WATCHERS; i++)
         subscribe(e, &sinks[i], 0, "jobs", 0);
     subscribe(e, &owner, 9, NULL, 0);
@@ -329,11 +314,10 @@ static void test_watchers_of_one_prefix_are_served_over_several_turns(void **sta
     free_watchers(e, sinks);
 }
 
-static void test_resuming_watchers_are_served_over_several_turns(void **state)
+TEST(test_resuming_watchers_are_served_over_several_turns)
 {
     struct events *e = events_new();
     struct sink *sinks = calloc(WATCHERS, sizeof *sinks);
-    (void)state;
     for (uint64_t i = 1; i <= 2000; i++)
         add(e, i, 9, i % 100 == 0 ? "jobs/a" : "other");
     for (unsigned i = 0; i < WATCHERS; i++) {
@@ -348,12 +332,11 @@ static void test_resuming_watchers_are_served_over_several_turns(void **state)
     free_watchers(e, sinks);
 }
 
-static void test_only_watchers_that_are_behind_the_ring_are_overrun(void **state)
+TEST(test_only_watchers_that_are_behind_the_ring_are_overrun)
 {
     struct events *e = events_new();
     struct sink *sinks = calloc(WATCHERS, sizeof *sinks);
     const unsigned n = EVENTS_RECORDS_MAX + 5000;
-    (void)state;
     for (unsigned i = 0; i < WATCHERS; i++)
         subscribe(e, &sinks[i], 0, "", 0);
     for (unsigned i = 0; i < n; i++)
@@ -365,11 +348,10 @@ static void test_only_watchers_that_are_behind_the_ring_are_overrun(void **state
     free_watchers(e, sinks);
 }
 
-static void test_catching_up_out_of_turn_is_limited(void **state)
+TEST(test_catching_up_out_of_turn_is_limited)
 {
     struct events *e = events_new();
     struct sink *sinks = calloc(WATCHERS, sizeof *sinks);
-    (void)state;
     for (uint64_t i = 1; i <= 1000; i++)
         add(e, i, 9, "a");
     for (unsigned i = 0; i < WATCHERS; i++) {
@@ -383,10 +365,9 @@ static void test_catching_up_out_of_turn_is_limited(void **state)
     free_watchers(e, sinks);
 }
 
-static void test_histogram_reports_recent_quantiles(void **state)
+TEST(test_histogram_reports_recent_quantiles)
 {
     struct histogram h = {0};
-    (void)state;
     assert_int_equal(histogram_permille(&h, 500), 0);
     for (uint64_t v = 1; v <= 1000; v++)
         histogram_add(&h, 1, v);
@@ -397,26 +378,4 @@ static void test_histogram_reports_recent_quantiles(void **state)
     histogram_add(&h, 3 * HISTOGRAM_WINDOW_NS, 3);
     histogram_add(&h, 5 * HISTOGRAM_WINDOW_NS, 3); /* The old samples have left both windows. */
     assert_int_equal(histogram_permille(&h, 1000), 3);
-}
-
-int main(void)
-{
-    static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_subscribers_receive_events_by_prefix),
-        cmocka_unit_test(test_replay_finds_every_session),
-        cmocka_unit_test(test_rename_matches_both_names),
-        cmocka_unit_test(test_new_subscription_replaces_the_old_one),
-        cmocka_unit_test(test_each_of_many_sessions_receives_only_its_event),
-        cmocka_unit_test(test_full_ring_drops_the_oldest_events),
-        cmocka_unit_test(test_ring_frees_the_memory_of_old_events),
-        cmocka_unit_test(test_too_many_prefixes_are_rejected),
-        cmocka_unit_test(test_watchers_of_other_prefixes_add_few_steps),
-        cmocka_unit_test(test_overlapping_prefixes_deliver_an_event_once),
-        cmocka_unit_test(test_watchers_of_one_prefix_are_served_over_several_turns),
-        cmocka_unit_test(test_resuming_watchers_are_served_over_several_turns),
-        cmocka_unit_test(test_only_watchers_that_are_behind_the_ring_are_overrun),
-        cmocka_unit_test(test_catching_up_out_of_turn_is_limited),
-        cmocka_unit_test(test_histogram_reports_recent_quantiles),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,24 +1,19 @@
 /* Tests client connections: the handshake, framing, limits, and slow or silent clients. */
 #include "tests/unit/raftstore/listener/listener_harness.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
-static void test_pong_names_the_leader(void **state)
+TEST(test_pong_names_the_leader)
 {
     struct listener_test t;
     struct raw r;
-    (void)state;
     lt_begin(&t);
     lt_greet(&t, &r);
     lt_send_ping(&r, 99);
@@ -32,11 +27,10 @@ static void test_pong_names_the_leader(void **state)
     lt_end(&t);
 }
 
-static void test_unsupported_version_is_rejected(void **state)
+TEST(test_unsupported_version_is_rejected)
 {
     struct listener_test t;
     struct raw r;
-    (void)state;
     lt_begin(&t);
     raw_connect(&r, listener_port(t.listener));
     lt_send_hello(&r, WIRE_VERSION + 5, WIRE_VERSION + 1);
@@ -47,7 +41,7 @@ static void test_unsupported_version_is_rejected(void **state)
 }
 
 /* Other connections are not affected. */
-static void test_malformed_input_closes_the_connection(void **state)
+TEST(test_malformed_input_closes_the_connection)
 {
     static const struct {
         const char *data;
@@ -65,7 +59,6 @@ static void test_malformed_input_closes_the_connection(void **state)
     };
     struct listener_test t;
     struct raw good;
-    (void)state;
     lt_begin(&t);
     lt_greet(&t, &good);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -88,14 +81,13 @@ static void test_malformed_input_closes_the_connection(void **state)
 }
 
 /* Frames are decoded correctly however they are split across TCP segments. */
-static void test_split_and_joined_frames(void **state)
+TEST(test_split_and_joined_frames)
 {
     struct listener_test t;
     struct raw r;
     struct buf b = BUF_INIT;
     Hf__ClientFrame frame = HF__CLIENT_FRAME__INIT;
     Hf__Ping ping = HF__PING__INIT;
-    (void)state;
     lt_begin(&t);
     lt_greet(&t, &r);
     frame.body_case = HF__CLIENT_FRAME__BODY_PING;
@@ -119,11 +111,10 @@ static void test_split_and_joined_frames(void **state)
     lt_end(&t);
 }
 
-static void test_connection_without_hello_times_out(void **state)
+TEST(test_connection_without_hello_times_out)
 {
     struct listener_test t;
     struct raw r, good;
-    (void)state;
     lt_begin_with(&t, (struct listener_config){.hello_ms = 50});
     lt_greet(&t, &good);
     raw_connect(&r, listener_port(t.listener));
@@ -136,11 +127,10 @@ static void test_connection_without_hello_times_out(void **state)
     lt_end(&t);
 }
 
-static void test_connection_limit_is_enforced(void **state)
+TEST(test_connection_limit_is_enforced)
 {
     struct listener_test t;
     struct raw a, b, c;
-    (void)state;
     lt_begin_with(&t, (struct listener_config){.connections_max = 2});
     lt_greet(&t, &a);
     lt_greet(&t, &b);
@@ -157,11 +147,10 @@ static void test_connection_limit_is_enforced(void **state)
 }
 
 /* Connections that send no hello cannot lock out other clients. */
-static void test_silent_connections_are_evicted(void **state)
+TEST(test_silent_connections_are_evicted)
 {
     struct listener_test t;
     struct raw a, b, c;
-    (void)state;
     lt_begin_with(&t, (struct listener_config){.connections_max = 2, .hello_ms = 60000});
     raw_connect(&a, listener_port(t.listener));
     raw_connect(&b, listener_port(t.listener));
@@ -184,11 +173,10 @@ static void send_pings(struct raw *r, unsigned n)
 }
 
 /* The client sends requests and never reads the responses. */
-static void test_slow_client_is_disconnected(void **state)
+TEST(test_slow_client_is_disconnected)
 {
     struct listener_test t;
     struct raw slow, good;
-    (void)state;
     lt_begin_with(&t, (struct listener_config){.output_max = 64 * 1024});
     lt_greet(&t, &good);
     lt_greet(&t, &slow);
@@ -207,7 +195,7 @@ static void test_slow_client_is_disconnected(void **state)
 
 /* At the limit for one kind of request, other kinds are still accepted.  Keepalives are never
  * rejected. */
-static void test_in_flight_limits_apply_per_request_kind(void **state)
+TEST(test_in_flight_limits_apply_per_request_kind)
 {
     static const struct {
         uint32_t op;
@@ -220,7 +208,6 @@ static void test_in_flight_limits_apply_per_request_kind(void **state)
     };
     struct listener_test t;
     struct raw r;
-    (void)state;
     lt_begin_with(&t, (struct listener_config){.window = 2 * LISTENER_REQUESTS_MAX});
     lt_greet(&t, &r);
     for (unsigned i = 0; i < LISTENER_REQUESTS_MAX; i++) {
@@ -254,12 +241,11 @@ static void test_in_flight_limits_apply_per_request_kind(void **state)
 }
 
 /* A burst from many clients is read over several iterations, and every request is answered. */
-static void test_work_per_loop_iteration_is_bounded(void **state)
+TEST(test_work_per_loop_iteration_is_bounded)
 {
     enum { CLIENTS = 12, PINGS = 4000 };
     struct listener_test t;
     struct raw r[CLIENTS];
-    (void)state;
     lt_begin(&t);
     for (unsigned i = 0; i < CLIENTS; i++)
         lt_greet(&t, &r[i]);
@@ -278,11 +264,10 @@ static void test_work_per_loop_iteration_is_bounded(void **state)
     lt_end(&t);
 }
 
-static void test_total_unread_output_is_bounded(void **state)
+TEST(test_total_unread_output_is_bounded)
 {
     struct listener_test t;
     struct raw slow, good;
-    (void)state;
     lt_begin_with(&t, (struct listener_config){.output_total_max = 256 * 1024});
     lt_greet(&t, &good);
     lt_greet(&t, &slow);
@@ -299,14 +284,13 @@ static void test_total_unread_output_is_bounded(void **state)
     lt_end(&t);
 }
 
-static void test_unix_socket_is_served_and_removed_on_close(void **state)
+TEST(test_unix_socket_is_served_and_removed_on_close)
 {
     struct listener_test t;
     struct raw r;
     struct address address = {.is_unix = true};
     char directory[] = "/tmp/holdfast-test-XXXXXX";
     char *sentence = NULL;
-    (void)state;
     assert_non_null(mkdtemp(directory));
     (void)snprintf(address.host, sizeof address.host, "%s/s", directory);
     lt_begin(&t);
@@ -320,11 +304,10 @@ static void test_unix_socket_is_served_and_removed_on_close(void **state)
     assert_int_equal(rmdir(directory), 0);
 }
 
-static void test_plain_tcp_beyond_loopback_is_refused(void **state)
+TEST(test_plain_tcp_beyond_loopback_is_refused)
 {
     static const char *const hosts[] = {"0.0.0.0", "::"};
     struct listener_test t;
-    (void)state;
     for (size_t i = 0; i < 2; i++) {
         struct address address = {0};
         char *sentence = NULL;
@@ -335,24 +318,4 @@ static void test_plain_tcp_beyond_loopback_is_refused(void **state)
         free(sentence);
         lt_end(&t);
     }
-}
-
-int main(void)
-{
-    static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_pong_names_the_leader),
-        cmocka_unit_test(test_unsupported_version_is_rejected),
-        cmocka_unit_test(test_malformed_input_closes_the_connection),
-        cmocka_unit_test(test_split_and_joined_frames),
-        cmocka_unit_test(test_connection_without_hello_times_out),
-        cmocka_unit_test(test_connection_limit_is_enforced),
-        cmocka_unit_test(test_silent_connections_are_evicted),
-        cmocka_unit_test(test_slow_client_is_disconnected),
-        cmocka_unit_test(test_in_flight_limits_apply_per_request_kind),
-        cmocka_unit_test(test_work_per_loop_iteration_is_bounded),
-        cmocka_unit_test(test_total_unread_output_is_bounded),
-        cmocka_unit_test(test_unix_socket_is_served_and_removed_on_close),
-        cmocka_unit_test(test_plain_tcp_beyond_loopback_is_refused),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,7 @@
 /* Unit tests of raftstore/listener/old_mounts.c: when the leader refuses to rename a directory. */
 #include "tests/unit/raftstore/listener/access_world.h"
 #include "tests/unit/raftstore/listener/listener_harness.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+#include "tests/unit/support/test.h"
 
 #define OLD_MOUNT  "mount.holdfast/0.2.0"
 #define NEW_MOUNT  "mount.holdfast/0.3.0"
@@ -96,9 +90,8 @@ static void expect_submitted(unsigned n)
     assert_int_equal(test.n_submitted, n);
 }
 
-static void test_old_mount_blocks_only_new_directory_renames(void **state)
+TEST(test_old_mount_blocks_only_new_directory_renames, set_up, tear_down)
 {
-    (void)state;
     greet(&caller, NEW_MOUNT, 4);
     greet(&other, OLD_MOUNT, 3);
     send_rename("stale/d", ROOT_ID, UNUSED_SEQ);
@@ -116,32 +109,18 @@ static void test_old_mount_blocks_only_new_directory_renames(void **state)
     expect_submitted(3);
 }
 
-static void test_caller_and_new_mounts_do_not_block(void **state)
+TEST(test_caller_and_new_mounts_do_not_block, set_up, tear_down)
 {
-    (void)state;
     greet(&caller, OLD_MOUNT, 3);
     greet(&other, NEW_MOUNT, 4);
     send_rename("d", 0, UNUSED_SEQ);
     expect_submitted(1);
 }
 
-static void test_other_old_programs_do_not_block(void **state)
+TEST(test_other_old_programs_do_not_block, set_up, tear_down)
 {
-    (void)state;
     greet(&caller, NEW_MOUNT, 4);
     greet(&other, "holdfast-gateway/0.2.0", 3);
     send_rename("d", ROOT_ID, UNUSED_SEQ);
     expect_submitted(1);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_old_mount_blocks_only_new_directory_renames),
-        TEST(test_caller_and_new_mounts_do_not_block),
-        TEST(test_other_old_programs_do_not_block),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

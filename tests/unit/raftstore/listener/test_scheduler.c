@@ -3,14 +3,10 @@
 
 #include "raftstore/listener/scheduler.h"
 #include "raftstore/lock/lock.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 /* ---- The scheduler ----------------------------------------------------------------------- */
 
@@ -70,13 +66,12 @@ static void empty_flow(struct scheduler *s, struct flow *f)
         free(q);
 }
 
-static void test_busy_flows_share_equally(void **state)
+TEST(test_busy_flows_share_equally)
 {
     static const unsigned depths[FLOWS] = {5000, 1000, 100, 50, 50, 20, 1};
     struct load loads[FLOWS];
     struct load *bystander = &loads[FLOWS - 1];
     struct model m = {0};
-    (void)state;
     scheduler_init(&m.scheduler, WINDOW, 1);
     for (unsigned i = 0; i < FLOWS; i++) {
         loads[i] = (struct load){.depth = depths[i]};
@@ -98,11 +93,10 @@ static void test_busy_flows_share_equally(void **state)
     assert_true(scheduler_due_ns(&m.scheduler) == UINT64_MAX);
 }
 
-static void test_large_requests_cost_more(void **state)
+TEST(test_large_requests_cost_more)
 {
     struct scheduler s;
     struct flow f;
-    (void)state;
     scheduler_init(&s, WINDOW, 1);
     flow_init(&f, NULL);
     unsigned cost = scheduler_start(&s, &f, (size_t)WINDOW * 1024);
@@ -112,13 +106,12 @@ static void test_large_requests_cost_more(void **state)
     assert_true(scheduler_admits(&s, &f));
 }
 
-static void test_flows_share_the_queue_memory_limit(void **state)
+TEST(test_flows_share_the_queue_memory_limit)
 {
     static const uint8_t frame[60000];
     struct scheduler s;
     struct flow large, small;
     struct scheduled *q;
-    (void)state;
     scheduler_init(&s, 1, 1);
     flow_init(&large, NULL);
     flow_init(&small, NULL);
@@ -188,9 +181,8 @@ static int teardown(void **state)
     return 0;
 }
 
-static void test_commands_keep_their_order(void **state)
+TEST(test_commands_keep_their_order, setup, teardown)
 {
-    (void)state;
     lt_send_command(&heavy, 3, LOCK_OP_ACQUIRE);
     lt_send_command(&heavy, 4, LOCK_OP_RELEASE);
     lt_send_command(&heavy, 5, LOCK_OP_SESSION_CLOSE);
@@ -205,9 +197,8 @@ static void test_commands_keep_their_order(void **state)
     }
 }
 
-static void test_heavy_client_delays_neither_others_nor_keepalives(void **state)
+TEST(test_heavy_client_delays_neither_others_nor_keepalives, setup, teardown)
 {
-    (void)state;
     lt_send_command(&heavy, 3, LOCK_OP_ACQUIRE);
     lt_send_command(&heavy, 4, LOCK_OP_SESSION_KEEPALIVE);
     barrier(&heavy);
@@ -221,9 +212,8 @@ static void test_heavy_client_delays_neither_others_nor_keepalives(void **state)
     expect_result(&light, 2);
 }
 
-static void test_overdue_upkeep_is_not_rejected(void **state)
+TEST(test_overdue_upkeep_is_not_rejected, setup, teardown)
 {
-    (void)state;
     lt_send_command(&heavy, 3, LOCK_OP_RENEW);
     lt_send_command(&heavy, 4, LOCK_OP_ACQUIRE);
     lt_send_command(&heavy, 5, LOCK_OP_RELEASE);
@@ -247,9 +237,8 @@ static bool has_one_connection(void *arg)
     return listener_stats(t.listener).connections == 1;
 }
 
-static void test_release_survives_disconnect(void **state)
+TEST(test_release_survives_disconnect, setup, teardown)
 {
-    (void)state;
     lt_send_command(&heavy, 3, LOCK_OP_ACQUIRE);
     lt_send_command(&heavy, 4, LOCK_OP_RELEASE);
     raw_close(&heavy);
@@ -266,9 +255,8 @@ static void test_release_survives_disconnect(void **state)
     assert_int_equal(t.n_submitted, 5);
 }
 
-static void test_reads_have_their_own_window(void **state)
+TEST(test_reads_have_their_own_window, setup, teardown)
 {
-    (void)state;
     for (unsigned id = 3; id <= 6; id++)
         lt_send_query(&heavy, id);
     barrier(&heavy);
@@ -358,9 +346,8 @@ static void confirm_reads(struct raw *r, unsigned n)
         listener_read_confirmed(t.listener, ids[i]);
 }
 
-static void test_burst_of_frames_is_divided_into_turns(void **state)
+TEST(test_burst_of_frames_is_divided_into_turns, setup_turns, teardown_turns)
 {
-    (void)state;
     for (unsigned id = 1; id <= 3 * TURN_STEPS; id++)
         lt_send_command(&heavy, id, LOCK_OP_ACQUIRE);
     net_run_for(&t.net, 50);
@@ -375,9 +362,8 @@ static void test_burst_of_frames_is_divided_into_turns(void **state)
     }
 }
 
-static void test_keepalive_overtakes_the_burst_of_another_client(void **state)
+TEST(test_keepalive_overtakes_the_burst_of_another_client, setup_turns, teardown_turns)
 {
-    (void)state;
     for (unsigned id = 1; id <= 4 * TURN_STEPS; id++)
         lt_send_command(&heavy, id, LOCK_OP_ACQUIRE);
     net_run_for(&t.net, 50);
@@ -388,9 +374,8 @@ static void test_keepalive_overtakes_the_burst_of_another_client(void **state)
     assert_int_equal(listener_stats(t.listener).keepalives, 1);
 }
 
-static void test_confirmed_reads_are_served_round_robin_over_several_turns(void **state)
+TEST(test_confirmed_reads_are_served_round_robin_over_several_turns, setup_turns, teardown_turns)
 {
-    (void)state;
     confirm_reads(&heavy, 3 * TURN_STEPS);
     confirm_reads(&light, 1);
     assert_int_equal(n_served, TURN_STEPS);
@@ -402,10 +387,9 @@ static void test_confirmed_reads_are_served_round_robin_over_several_turns(void 
         assert_int_equal(lt_receive(&t, &heavy)->id, id);
 }
 
-static void test_disconnect_discards_deferred_reads(void **state)
+TEST(test_disconnect_discards_deferred_reads, setup_turns, teardown_turns)
 {
     struct raw gone;
-    (void)state;
     lt_greet(&t, &gone);
     confirm_reads(&gone, 2 * TURN_STEPS);
     raw_close(&gone);
@@ -415,43 +399,15 @@ static void test_disconnect_discards_deferred_reads(void **state)
     assert_int_equal(listener_stats(t.listener).requests, 0);
 }
 
-static void test_expensive_commands_wait_in_their_own_queue(void **state)
+TEST(test_expensive_commands_wait_in_their_own_queue, setup_turns, teardown_turns)
 {
     /* A packed RENAME of "a", which may be a directory. */
     static const uint8_t command[] = {0x08, LOCK_OP_RENAME, 0x32, 1, 'a'};
     Hf__ClientFrame frame = HF__CLIENT_FRAME__INIT;
-    (void)state;
     frame.body_case = HF__CLIENT_FRAME__BODY_COMMAND;
     frame.command = pack_binary(bytes_of(command, sizeof command));
     for (frame.id = 1; frame.id <= 3; frame.id++)
         raw_send_message(&heavy, &frame.base);
     barrier(&heavy);
     assert_int_equal(t.n_submitted, 1);
-}
-
-int main(void)
-{
-    static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_busy_flows_share_equally),
-        cmocka_unit_test(test_large_requests_cost_more),
-        cmocka_unit_test(test_flows_share_the_queue_memory_limit),
-        cmocka_unit_test_setup_teardown(test_commands_keep_their_order, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_heavy_client_delays_neither_others_nor_keepalives,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(test_overdue_upkeep_is_not_rejected, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_release_survives_disconnect, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_reads_have_their_own_window, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_burst_of_frames_is_divided_into_turns, setup_turns,
-                                        teardown_turns),
-        cmocka_unit_test_setup_teardown(test_keepalive_overtakes_the_burst_of_another_client,
-                                        setup_turns, teardown_turns),
-        cmocka_unit_test_setup_teardown(
-            test_confirmed_reads_are_served_round_robin_over_several_turns, setup_turns,
-            teardown_turns),
-        cmocka_unit_test_setup_teardown(test_disconnect_discards_deferred_reads, setup_turns,
-                                        teardown_turns),
-        cmocka_unit_test_setup_teardown(test_expensive_commands_wait_in_their_own_queue,
-                                        setup_turns, teardown_turns),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

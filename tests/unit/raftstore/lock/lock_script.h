@@ -32,14 +32,8 @@
 #ifndef HOLDFAST_TESTS_UNIT_LOCK_SCRIPT_H
 #define HOLDFAST_TESTS_UNIT_LOCK_SCRIPT_H
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "raftstore/lock/lock.h"
+#include "tests/unit/support/test.h"
 
 struct script_line {
     const char *command;

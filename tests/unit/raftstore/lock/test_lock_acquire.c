@@ -1,9 +1,9 @@
 /* The lock table, as scripts: holds, expiry, exactly-once results and queues. */
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
-static void test_exclusive_hold_blocks_others_until_released(void **state)
+TEST(test_exclusive_hold_blocks_others_until_released)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=1000", "ok s1 d1000"}, {"@0 open ttl=1000", "ok s2 d1000"},
            {"@1 s1 acquire a by=o1 X ttl=50", "ok #1 d51 | granted a o1 X#1"},
            {"@2 s2 acquire a by=o2 X ttl=50", "conflict holder=o1"},
@@ -20,9 +20,8 @@ static void test_exclusive_hold_blocks_others_until_released(void **state)
 }
 
 /* The lease does not expire early, and a renewal exactly at the deadline is too late. */
-static void test_lease_expires_at_its_deadline(void **state)
+TEST(test_lease_expires_at_its_deadline)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=100000", "ok s1 d100000"},
            {"@0 s1 acquire a by=o1 X ttl=50", "ok #1 d50 | granted a o1 X#1"},
            {"@49 s1 acquire a by=o2 X ttl=50", "conflict holder=o1"},
@@ -35,9 +34,8 @@ static void test_lease_expires_at_its_deadline(void **state)
            {"@129 s1 renew a by=o2", "invalid"});
 }
 
-static void test_retry_returns_the_first_result(void **state)
+TEST(test_retry_returns_the_first_result)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=1000", "ok s1 d1000"},
            {"@1 s1 acquire a by=o1 X ttl=50 seq=5", "ok #1 d51 | granted a o1 X#1"},
            {"@2 s1 acquire a by=o1 X ttl=50 seq=5", "ok #1 d51 again@1"},
@@ -54,9 +52,8 @@ static void test_retry_returns_the_first_result(void **state)
            {"@9 s1 acquire a by=o1 X wait=inf seq=20 ack=20", "stale_seq"});
 }
 
-static void test_retry_of_a_queued_request_returns_its_current_outcome(void **state)
+TEST(test_retry_of_a_queued_request_returns_its_current_outcome)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=1000", "ok s1 d1000"},
            {"@0 s1 acquire a by=o1 X ttl=500 seq=1", "ok #1 d500 | granted a o1 X#1"},
            {"@1 s1 acquire a by=o2 X ttl=50 wait=inf seq=2",
@@ -75,9 +72,8 @@ static void test_retry_of_a_queued_request_returns_its_current_outcome(void **st
 }
 
 /* First come first served: later shared requests don't pass an exclusive waiter. */
-static void test_queue_is_fifo(void **state)
+TEST(test_queue_is_fifo)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=r1 S", "ok #1 | granted a r1 S#1"},
            {"@1 s1 acquire a by=w1 X wait=inf", "queued | queued a w1 X; wanted a r1 S#1"},
@@ -97,9 +93,8 @@ static void test_queue_is_fifo(void **state)
            {"@11 s1 release a by=w2", "ok | ended a w2 X#5 released; granted a r4 S#6 s1/7"});
 }
 
-static void test_departing_waiter_unblocks_later_waiters(void **state)
+TEST(test_departing_waiter_unblocks_later_waiters)
 {
-    (void)state;
     SCRIPT(
         {"@0 open ttl=9000", "ok s1 d9000"},
         {"@0 s1 acquire a by=r1 S", "ok #1 | granted a r1 S#1"},
@@ -113,9 +108,8 @@ static void test_departing_waiter_unblocks_later_waiters(void **state)
         {"@14 s1 cancel cancel=5", "ok | refused a w2 X canceled; granted a r4 S#4 s1/6"});
 }
 
-static void test_holder_overtakes_a_waiter_that_it_blocks(void **state)
+TEST(test_holder_overtakes_a_waiter_that_it_blocks)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=p1 S range=0-9 kind=posix", "ok #1 | granted a p1 S#1[0-9]"},
            {"@0 s1 acquire a by=p2 X range=0-30 kind=posix wait=inf",
@@ -129,9 +123,8 @@ static void test_holder_overtakes_a_waiter_that_it_blocks(void **state)
                                                 "X#3[0-9] released; granted a p2 X#4[0-30] s1/2"});
 }
 
-static void test_two_waiters_of_one_owner_are_both_granted(void **state)
+TEST(test_two_waiters_of_one_owner_are_both_granted)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X ttl=500", "ok #1 d500 | granted a o1 X#1"},
            {"@0 s1 acquire a by=o2 X wait=inf", "queued | queued a o2 X; wanted a o1 X#1"},
@@ -140,19 +133,4 @@ static void test_two_waiters_of_one_owner_are_both_granted(void **state)
            {"@0 s1 release a by=o1", "ok | ended a o1 X#1 released; granted a o2 X#2 s1/2; granted "
                                      "a o2 X#2 s1/4; wanted a o2 X#2"},
            {"@0 s1 release a by=o2", "ok | ended a o2 X#2 released; granted a o3 X#3 s1/3"});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_exclusive_hold_blocks_others_until_released),
-        cmocka_unit_test(test_lease_expires_at_its_deadline),
-        cmocka_unit_test(test_retry_returns_the_first_result),
-        cmocka_unit_test(test_retry_of_a_queued_request_returns_its_current_outcome),
-        cmocka_unit_test(test_queue_is_fifo),
-        cmocka_unit_test(test_departing_waiter_unblocks_later_waiters),
-        cmocka_unit_test(test_holder_overtakes_a_waiter_that_it_blocks),
-        cmocka_unit_test(test_two_waiters_of_one_owner_are_both_granted),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,7 @@
 #include "tests/unit/raftstore/lock/lock_script.h"
 
 #include "raftstore/lock/view.h"
+#include "tests/unit/support/test.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -89,10 +90,9 @@ static bool is_by_memory(const struct cluster *c, enum lock_resource resource)
     return lock_quota_is_by_memory(c->t, &c->configured, resource, c->budget_bytes);
 }
 
-static void test_ample_memory_keeps_the_configured_quotas(void **state)
+TEST(test_ample_memory_keeps_the_configured_quotas)
 {
     struct cluster c = cluster_open(UINT64_MAX);
-    (void)state;
     assert_int_equal(leak(&c, 1, lease, 1000), 1000);
     struct lock_limits limits = lock_configured_limits(c.t);
     assert_memory_equal(&limits, &c.configured, sizeof limits);
@@ -100,13 +100,12 @@ static void test_ample_memory_keeps_the_configured_quotas(void **state)
     cluster_close(&c);
 }
 
-static void test_one_user_stops_at_three_quarters_of_the_budget(void **state)
+TEST(test_one_user_stops_at_three_quarters_of_the_budget)
 {
     static const char text[LOCK_FILE_BYTES_MAX];
     struct lock_command large_file = file;
     large_file.note = bytes_of(text, sizeof text);
     const struct lock_command commands[] = {lease, directory, file, large_file};
-    (void)state;
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
         struct cluster c = cluster_open(4 * MIB);
         assert_uint_in_range(leak(&c, 1, commands[i], 20000), 1, 19999);
@@ -117,20 +116,18 @@ static void test_one_user_stops_at_three_quarters_of_the_budget(void **state)
     }
 }
 
-static void test_low_configured_quota_is_not_blamed_on_memory(void **state)
+TEST(test_low_configured_quota_is_not_blamed_on_memory)
 {
     struct cluster c = cluster_open(4 * MIB);
-    (void)state;
     c.configured.holds_max = 10;
     assert_int_equal(leak(&c, 1, lease, 11), 10);
     assert_false(is_by_memory(&c, LOCK_RESOURCE_HOLDS));
     cluster_close(&c);
 }
 
-static void test_new_user_is_served_after_ten_leaks(void **state)
+TEST(test_new_user_is_served_after_ten_leaks)
 {
     struct cluster c = cluster_open(8 * MIB);
-    (void)state;
     for (unsigned uid = 1; uid <= 10; uid++)
         assert_uint_in_range(leak(&c, uid, lease, 30000), RESERVED, 29999);
     assert_true(lock_table_bytes(c.t) > c.budget_bytes);
@@ -140,10 +137,9 @@ static void test_new_user_is_served_after_ten_leaks(void **state)
     cluster_close(&c);
 }
 
-static void test_table_above_its_budget_refuses_only_large_users(void **state)
+TEST(test_table_above_its_budget_refuses_only_large_users)
 {
     struct cluster c = cluster_open(UINT64_MAX);
-    (void)state;
     for (unsigned uid = 1; uid <= 50; uid++)
         assert_int_equal(leak(&c, uid, lease, 200), 200);
     c.budget_bytes = MIB;
@@ -158,10 +154,9 @@ static void test_table_above_its_budget_refuses_only_large_users(void **state)
     cluster_close(&c);
 }
 
-static void test_reserve_is_an_eighth_of_the_budget(void **state)
+TEST(test_reserve_is_an_eighth_of_the_budget)
 {
     struct cluster c = cluster_open(2 * MIB);
-    (void)state;
     for (unsigned uid = 1; uid <= 100; uid++)
         (void)leak(&c, uid, lease, 10000);
     assert_int_equal(leak(&c, 101, lease, 1), 0);
@@ -169,10 +164,9 @@ static void test_reserve_is_an_eighth_of_the_budget(void **state)
     cluster_close(&c);
 }
 
-static void test_leaks_do_not_fill_a_total(void **state)
+TEST(test_leaks_do_not_fill_a_total)
 {
     struct cluster c = cluster_open(UINT64_MAX);
-    (void)state;
     assert_int_equal(leak(&c, 1, file, 70000), c.configured.files_max);
     for (unsigned uid = 2; uid <= 10; uid++)
         (void)leak(&c, uid, file, 70000);
@@ -181,11 +175,10 @@ static void test_leaks_do_not_fill_a_total(void **state)
     cluster_close(&c);
 }
 
-static void test_leaks_do_not_fill_the_limit_on_waiters(void **state)
+TEST(test_leaks_do_not_fill_the_limit_on_waiters)
 {
     struct cluster c = cluster_open(UINT64_MAX);
     struct lock_command waiter = lease;
-    (void)state;
     waiter.wait_ms = 900000;
     c.configured.waiters_max = 4000;
     assert_int_equal(leak(&c, 1, lease, 1), 1);
@@ -195,30 +188,13 @@ static void test_leaks_do_not_fill_the_limit_on_waiters(void **state)
 }
 
 /* The total for files is four times the quota, but at least 262144. */
-static void test_lowering_a_raised_quota_leaves_room_in_its_total(void **state)
+TEST(test_lowering_a_raised_quota_leaves_room_in_its_total)
 {
     struct cluster c = cluster_open(UINT64_MAX);
-    (void)state;
     c.configured.files_max = 1000000;
     assert_int_equal(leak(&c, 1, file, 272000), 272000);
     c.budget_bytes = MIB;
     assert_int_equal(leak(&c, 1, file, 1), 0);
     assert_int_equal(leak(&c, 2, file, 100000), 272000 / 16);
     cluster_close(&c);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_ample_memory_keeps_the_configured_quotas),
-        cmocka_unit_test(test_one_user_stops_at_three_quarters_of_the_budget),
-        cmocka_unit_test(test_low_configured_quota_is_not_blamed_on_memory),
-        cmocka_unit_test(test_new_user_is_served_after_ten_leaks),
-        cmocka_unit_test(test_table_above_its_budget_refuses_only_large_users),
-        cmocka_unit_test(test_reserve_is_an_eighth_of_the_budget),
-        cmocka_unit_test(test_leaks_do_not_fill_a_total),
-        cmocka_unit_test(test_leaks_do_not_fill_the_limit_on_waiters),
-        cmocka_unit_test(test_lowering_a_raised_quota_leaves_room_in_its_total),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

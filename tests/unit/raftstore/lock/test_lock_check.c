@@ -6,6 +6,7 @@
 #include "raftstore/lock/restore.h"
 #include "tests/unit/raftstore/lock/lock_script.h"
 #include "tests/unit/support/support.h"
+#include "tests/unit/support/test.h"
 
 static struct lock_table *t;
 static uint64_t step_index, seqs[8];
@@ -107,9 +108,8 @@ static void expect(const char *want)
         (bit) = !(bit);                                                                            \
     } while (0)
 
-static void test_corrupt_holds_are_detected(void **state)
+TEST(test_corrupt_holds_are_detected, setup, teardown)
 {
-    (void)state;
     struct path_node *busy = at("busy");
     struct hold *h = busy->holds, *lease = at("lease")->holds, *many = at("many")->holds;
     SPOIL(h->node, at("lease"), "different|lock");
@@ -128,9 +128,8 @@ static void test_corrupt_holds_are_detected(void **state)
     SPOIL(sem->contention->n_semaphores, 1, "count|semaphore");
 }
 
-static void test_corrupt_contention_state_is_detected(void **state)
+TEST(test_corrupt_contention_state_is_detected, setup, teardown)
 {
-    (void)state;
     struct path_node *busy = at("busy"), *many = at("many");
     struct index_entry *m = many->contention->index->ranges;
     SPOIL(busy->contention->n_exclusive, 2, "count|holds");
@@ -158,9 +157,8 @@ static void test_corrupt_contention_state_is_detected(void **state)
     SPOIL(many->contention->index->ranges, side, "range|hold");
 }
 
-static void test_corrupt_directories_are_detected(void **state)
+TEST(test_corrupt_directories_are_detected, setup, teardown)
 {
-    (void)state;
     struct path_node *a = at("a"), *root = t->root;
     FLIP(a->touched, "lock|changed");
     SPOIL(a->directory->n_entries, 0, "automatically");
@@ -176,9 +174,8 @@ static void test_corrupt_directories_are_detected(void **state)
     SPOIL(deep->parent, a, "parent");
 }
 
-static void test_corrupt_sessions_are_detected(void **state)
+TEST(test_corrupt_sessions_are_detected, setup, teardown)
 {
-    (void)state;
     struct session *s = session_find(t, 1), *two = session_find(t, 2), *three = session_find(t, 3);
     SPOIL(hold_extra(two->holds)->session_next, NULL, "session|count");
     SPOIL(hold_extra(s->holds)->session_next, three->holds, "session|holds|unsorted");
@@ -190,9 +187,8 @@ static void test_corrupt_sessions_are_detected(void **state)
     SPOIL(s->kept[s->kept_begin].code, LOCK_QUEUED, "queued");
 }
 
-static void test_corrupt_waiters_are_detected(void **state)
+TEST(test_corrupt_waiters_are_detected, setup, teardown)
 {
-    (void)state;
     struct waiter *w = TAILQ_FIRST(&t->waiters), *v = TAILQ_NEXT(w, all_entry);
     SPOIL(t->next_queue_number, v->queue_number, "queue|number");
     SPOIL(w->heap_index, 1, "waiter|heap");
@@ -208,9 +204,8 @@ static void test_corrupt_waiters_are_detected(void **state)
 }
 
 /* The limit is 2^40 sessions. */
-static void test_open_fails_when_session_ids_are_exhausted(void **state)
+TEST(test_open_fails_when_session_ids_are_exhausted, setup, teardown)
 {
-    (void)state;
     uint64_t next = t->next_session_id;
     t->next_session_id = UINT64_C(1) << SESSION_COUNT_BITS;
     struct lock_effects e;
@@ -220,9 +215,8 @@ static void test_open_fails_when_session_ids_are_exhausted(void **state)
     t->next_session_id = next;
 }
 
-static void test_corrupt_totals_are_detected(void **state)
+TEST(test_corrupt_totals_are_detected, setup, teardown)
 {
-    (void)state;
     SPOIL(*t->infos[0].host, 'b', "checksum");
     SPOIL(t->n_locks, 0, "total");
     SPOIL(t->n_lapsed, 0, "total");
@@ -240,19 +234,4 @@ static void test_corrupt_totals_are_detected(void **state)
     first->renewed_ns = late_ns;
     SPOIL(t->heap[first->heap_index].at_ns, hold_deadline(first), "heap|order");
     first->renewed_ns = renewed_ns;
-}
-
-int main(void)
-{
-#define CASE(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
-    const struct CMUnitTest tests[] = {
-        CASE(test_corrupt_holds_are_detected),
-        CASE(test_corrupt_contention_state_is_detected),
-        CASE(test_corrupt_directories_are_detected),
-        CASE(test_corrupt_sessions_are_detected),
-        CASE(test_corrupt_waiters_are_detected),
-        CASE(test_corrupt_totals_are_detected),
-        CASE(test_open_fails_when_session_ids_are_exhausted),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

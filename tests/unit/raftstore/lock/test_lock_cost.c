@@ -11,6 +11,7 @@
 #include "raftstore/base/fence_list.h"
 #include "raftstore/lock/view.h"
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
 #define BASELINE_ENTRIES 16
 #define DEFAULT_ENTRIES  20000
@@ -267,95 +268,64 @@ static uint64_t overtaking_cost_ns(unsigned n_waiters)
     return ns / n_waiters;
 }
 
-static void test_readers_pass_yielding_writers_in_linear_time(void **state)
+TEST(test_readers_pass_yielding_writers_in_linear_time)
 {
-    (void)state;
     uint64_t small_ns = overtaking_cost_ns(BASELINE_ENTRIES), large_ns = overtaking_cost_ns(16000);
     assert_uint_in_range(large_ns, 0, RATIO_MAX * small_ns);
 }
 
-static void test_tree_lock_skips_links_elsewhere(void **state)
+TEST(test_tree_lock_skips_links_elsewhere)
 {
-    (void)state;
     assert_cost_does_not_grow((struct scenario){"other", add_links, false, lock_tree});
 }
 
-static void test_tree_lock_skips_idle_links_in_the_tree(void **state)
+TEST(test_tree_lock_skips_idle_links_in_the_tree)
 {
-    (void)state;
     assert_cost_does_not_grow((struct scenario){"d", add_links, false, lock_tree});
 }
 
-static void test_tree_lock_skips_compatible_holds_on_links(void **state)
+TEST(test_tree_lock_skips_compatible_holds_on_links)
 {
-    (void)state;
     assert_cost_does_not_grow((struct scenario){"d", add_held_links, false, lock_tree});
 }
 
-static void test_eviction_skips_lapsed_holds_elsewhere(void **state)
+TEST(test_eviction_skips_lapsed_holds_elsewhere)
 {
-    (void)state;
     assert_cost_does_not_grow((struct scenario){"other", add_held_links, true, evict_from_tree});
 }
 
-static void test_conflict_report_skips_idle_files(void **state)
+TEST(test_conflict_report_skips_idle_files)
 {
-    (void)state;
     assert_cost_does_not_grow((struct scenario){"d", add_file, false, try_busy_tree});
 }
 
-static void test_conflict_report_skips_compatible_holds(void **state)
+TEST(test_conflict_report_skips_compatible_holds)
 {
-    (void)state;
     assert_cost_does_not_grow((struct scenario){"d", add_held_links, false, try_busy_tree});
 }
 
-static void test_listing_skips_lapsed_holds(void **state)
+TEST(test_listing_skips_lapsed_holds)
 {
-    (void)state;
     assert_cost_does_not_grow((struct scenario){"d", add_hold, true, list_empty_directory});
 }
 
-static void test_fence_skips_other_owners_holds(void **state)
+TEST(test_fence_skips_other_owners_holds)
 {
-    (void)state;
     assert_cost_does_not_grow(
         (struct scenario){"d", add_hold, false, write_before_and_after_a_break});
 }
 
-static void test_rename_skips_files(void **state)
+TEST(test_rename_skips_files)
 {
-    (void)state;
     assert_cost_does_not_grow((struct scenario){"d", add_file, false, rename_twice});
 }
 
-static void test_rename_skips_links(void **state)
+TEST(test_rename_skips_links)
 {
-    (void)state;
     assert_cost_does_not_grow((struct scenario){"d", add_links, false, rename_twice});
 }
 
-static void test_rename_skips_subdirectories(void **state)
+TEST(test_rename_skips_subdirectories)
 {
-    (void)state;
     assert_cost_does_not_grow((struct scenario){"d", add_directory, false, rename_twice});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_readers_pass_yielding_writers_in_linear_time),
-        cmocka_unit_test(test_tree_lock_skips_links_elsewhere),
-        cmocka_unit_test(test_tree_lock_skips_idle_links_in_the_tree),
-        cmocka_unit_test(test_tree_lock_skips_compatible_holds_on_links),
-        cmocka_unit_test(test_eviction_skips_lapsed_holds_elsewhere),
-        cmocka_unit_test(test_conflict_report_skips_idle_files),
-        cmocka_unit_test(test_conflict_report_skips_compatible_holds),
-        cmocka_unit_test(test_listing_skips_lapsed_holds),
-        cmocka_unit_test(test_fence_skips_other_owners_holds),
-        cmocka_unit_test(test_rename_skips_files),
-        cmocka_unit_test(test_rename_skips_links),
-        cmocka_unit_test(test_rename_skips_subdirectories),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,13 @@
 /* The lock table, as scripts: leases acquired by mkdir(2), and the entries in such directories. */
 #include "raftstore/lock/view.h"
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
 #include <stdio.h>
 #include <string.h>
 
-static void test_first_entry_turns_a_lease_into_a_directory(void **state)
+TEST(test_first_entry_turns_a_lease_into_a_directory)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
         {"@0 s1 acquire l by=o1 X ttl=50 kind=mkdir uid=7 perm=0750",
@@ -29,9 +29,8 @@ static void test_first_entry_turns_a_lease_into_a_directory(void **state)
         {"see l", "lock o2 X#3"});
 }
 
-static void test_any_kind_of_entry_creates_the_directory(void **state)
+TEST(test_any_kind_of_entry_creates_the_directory)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X ttl=50 kind=mkdir", "ok #1 d50 | granted a o1 X#1"},
            {"@0 s1 acquire a/x,a/y by=o1 X ttl=50",
@@ -65,9 +64,8 @@ static void test_any_kind_of_entry_creates_the_directory(void **state)
            {"ls /", ""});
 }
 
-static void test_failed_creation_changes_nothing(void **state)
+TEST(test_failed_creation_changes_nothing)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire l by=o1 X ttl=50 kind=mkdir", "ok #1 d50 | granted l o1 X#1"},
            {"@0 s1 acquire t by=o1 X ttl=50 kind=directory", "ok #2 d50 | granted t o1 X#2"},
@@ -81,9 +79,8 @@ static void test_failed_creation_changes_nothing(void **state)
            {"@0 s1 release l by=o1 leave", "ok | ended l o1 X#1 released"}, {"see l", "nothing"});
 }
 
-static void test_mkdir_lease_is_a_plain_lock_below_level_2(void **state)
+TEST(test_mkdir_lease_is_a_plain_lock_below_level_2)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire l by=o1 X ttl=50 kind=mkdir", "ok #1 d50 | granted l o1 X#1"},
            {"@0 s1 acquire l/a by=o1 X", "not_dir"}, {"@0 s1 mkdir l/a", "not_dir"},
@@ -93,9 +90,8 @@ static void test_mkdir_lease_is_a_plain_lock_below_level_2(void **state)
 }
 
 /* The directory itself remains until the last hold of another owner in it is released. */
-static void test_files_are_removed_with_the_lease(void **state)
+TEST(test_files_are_removed_with_the_lease)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
         {"@0 s1 acquire l by=o1 X ttl=50 kind=mkdir", "ok #1 d50 | granted l o1 X#1"},
@@ -123,9 +119,8 @@ static void test_files_are_removed_with_the_lease(void **state)
 }
 
 /* The waiter gets the lock at the same path, whether or not entries remain there. */
-static void test_waiter_acquires_the_directory_lock(void **state)
+TEST(test_waiter_acquires_the_directory_lock)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire l by=o1 X ttl=50 kind=mkdir", "ok #1 d50 | granted l o1 X#1"},
            {"@0 s1 acquire l by=o2 X ttl=50 kind=mkdir wait=inf",
@@ -149,9 +144,8 @@ static void test_waiter_acquires_the_directory_lock(void **state)
 
 /* The last entry of an abandoned directory is removed while another owner holds the directory's
  * lock. */
-static void test_emptied_abandoned_directory_reverts_to_a_lock(void **state)
+TEST(test_emptied_abandoned_directory_reverts_to_a_lock)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire l by=o1 X ttl=50 kind=mkdir", "ok #1 d50 | granted l o1 X#1"},
            {"@0 s1 acquire l/y by=o5 S", "ok #2 | mkdir l; granted l/y o5 S#2"},
@@ -175,9 +169,8 @@ static void test_emptied_abandoned_directory_reverts_to_a_lock(void **state)
 }
 
 /* Two lock-delays expire at the same time, and the positions of the locks decide their order. */
-static void test_lock_delay_order_depends_on_location(void **state)
+TEST(test_lock_delay_order_depends_on_location)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire l by=o1 X ttl=50 delay=40 kind=mkdir", "ok #1 d50 | granted l o1 X#1"},
            {"@0 s1 acquire l/x by=o1 X", "ok #2 | mkdir l; granted l/x o1 X#2"},
@@ -188,9 +181,8 @@ static void test_lock_delay_order_depends_on_location(void **state)
            {"see l", "nothing"}, {"@90 tick", "ok | delay-over l; delay-over z"});
 }
 
-static void test_expired_directory_remains_until_its_subdirectory_is_unlocked(void **state)
+TEST(test_expired_directory_remains_until_its_subdirectory_is_unlocked)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire l by=o1 X ttl=50 kind=mkdir", "ok #1 d50 | granted l o1 X#1"},
            {"@0 s1 acquire l/d by=o1 X ttl=40 kind=directory",
@@ -204,9 +196,8 @@ static void test_expired_directory_remains_until_its_subdirectory_is_unlocked(vo
 }
 
 /* A lease with kind=directory is a lock while it is empty, and a plain directory afterwards. */
-static void test_directory_kind_lease_ends_at_its_first_entry(void **state)
+TEST(test_directory_kind_lease_ends_at_its_first_entry)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire d by=o1 X ttl=50 kind=directory uid=3 perm=0711",
             "ok #1 d50 | granted d o1 X#1"},
@@ -223,9 +214,8 @@ static void test_directory_kind_lease_ends_at_its_first_entry(void **state)
            {"ls /", " d e"}, {"ls d", " a"}, {"ls e", ""});
 }
 
-static void test_release_with_leave_keeps_the_directory(void **state)
+TEST(test_release_with_leave_keeps_the_directory)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X ttl=50 kind=mkdir uid=3 perm=0711",
             "ok #1 d50 | granted a o1 X#1"},
@@ -245,9 +235,8 @@ static void test_release_with_leave_keeps_the_directory(void **state)
            {"see d", "dir"}, {"@1 s1 write d text=x make", "is_dir"});
 }
 
-static void test_rename_moves_entries_but_not_waiters(void **state)
+TEST(test_rename_moves_entries_but_not_waiters)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X ttl=50 kind=mkdir uid=3 perm=0711",
             "ok #1 d50 | granted a o1 X#1"},
@@ -273,9 +262,8 @@ static void test_rename_moves_entries_but_not_waiters(void **state)
            {"ls /", " a"});
 }
 
-static void test_directory_without_holds_can_be_renamed(void **state)
+TEST(test_directory_without_holds_can_be_renamed)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
         {"@0 s1 mkdir a uid=4", "ok | mkdir a"},
@@ -306,9 +294,8 @@ static void test_directory_without_holds_can_be_renamed(void **state)
 }
 
 /* The leases of all owners move, as does the session's lock on the directory itself. */
-static void test_directory_rename_moves_leases(void **state)
+TEST(test_directory_rename_moves_leases)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
         {"@0 open ttl=9000", "ok s2 d9000"},
@@ -334,9 +321,8 @@ static void test_directory_rename_moves_leases(void **state)
 }
 
 /* Each moved lease adds an event to the step, so their number is bounded. */
-static void test_rename_limits_the_number_of_moved_leases(void **state)
+TEST(test_rename_limits_the_number_of_moved_leases)
 {
-    (void)state;
     struct lock_table *t = lock_table_new();
     struct lock_effects e;
     char path[32];
@@ -380,9 +366,8 @@ static void test_rename_limits_the_number_of_moved_leases(void **state)
     lock_table_free(t);
 }
 
-static void test_chmod_turns_a_lease_into_a_directory(void **state)
+TEST(test_chmod_turns_a_lease_into_a_directory)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
         {"@0 s1 acquire a by=o1 X ttl=50 kind=directory", "ok #1 d50 | granted a o1 X#1"},
@@ -401,9 +386,8 @@ static void test_chmod_turns_a_lease_into_a_directory(void **state)
         {"see a", "dir"}, {"see b", "nothing"});
 }
 
-static void test_lapsed_holds_do_not_block_a_rename(void **state)
+TEST(test_lapsed_holds_do_not_block_a_rename)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 open ttl=10", "ok s2 d10"}, {"@0 s1 mkdir a", "ok | mkdir a"},
            {"@0 s1 write f make text=f", "ok #1 | file f#1"},
@@ -424,9 +408,8 @@ static void test_lapsed_holds_do_not_block_a_rename(void **state)
             "renamed l->m o1 X#4"});
 }
 
-static void test_rename_respects_path_limits(void **state)
+TEST(test_rename_respects_path_limits)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 write a/b/c/d/e/f/g/h make parents",
             "ok #1 | mkdir a; mkdir a/b; mkdir a/b/c; mkdir a/b/c/d; mkdir a/b/c/d/e; mkdir "
@@ -465,9 +448,8 @@ step(struct lock_table *t, enum lock_op op, uint32_t flags, const char *path, co
     return e.result.code;
 }
 
-static void test_only_an_empty_locked_directory_can_move_to_the_longest_path(void **state)
+TEST(test_only_an_empty_locked_directory_can_move_to_the_longest_path)
 {
-    (void)state;
     struct lock_table *t = lock_table_new();
     struct lock_effects e;
     struct lock_command level = {.op = LOCK_OP_LEVEL, .level = 2};
@@ -490,30 +472,4 @@ static void test_only_an_empty_locked_directory_can_move_to_the_longest_path(voi
     assert_true(v.type == LOCK_NODE_DIRECTORY && v.n_holds == 1 && v.n_waiters == 1);
     assert_int_equal(step(t, LOCK_OP_RELEASE, LOCK_F_PARENTS, path, ""), LOCK_OK);
     lock_table_free(t);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_first_entry_turns_a_lease_into_a_directory),
-        cmocka_unit_test(test_any_kind_of_entry_creates_the_directory),
-        cmocka_unit_test(test_failed_creation_changes_nothing),
-        cmocka_unit_test(test_mkdir_lease_is_a_plain_lock_below_level_2),
-        cmocka_unit_test(test_files_are_removed_with_the_lease),
-        cmocka_unit_test(test_waiter_acquires_the_directory_lock),
-        cmocka_unit_test(test_emptied_abandoned_directory_reverts_to_a_lock),
-        cmocka_unit_test(test_directory_kind_lease_ends_at_its_first_entry),
-        cmocka_unit_test(test_lock_delay_order_depends_on_location),
-        cmocka_unit_test(test_expired_directory_remains_until_its_subdirectory_is_unlocked),
-        cmocka_unit_test(test_release_with_leave_keeps_the_directory),
-        cmocka_unit_test(test_rename_moves_entries_but_not_waiters),
-        cmocka_unit_test(test_directory_without_holds_can_be_renamed),
-        cmocka_unit_test(test_directory_rename_moves_leases),
-        cmocka_unit_test(test_rename_limits_the_number_of_moved_leases),
-        cmocka_unit_test(test_chmod_turns_a_lease_into_a_directory),
-        cmocka_unit_test(test_lapsed_holds_do_not_block_a_rename),
-        cmocka_unit_test(test_rename_respects_path_limits),
-        cmocka_unit_test(test_only_an_empty_locked_directory_can_move_to_the_longest_path),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

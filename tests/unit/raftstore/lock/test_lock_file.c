@@ -4,6 +4,7 @@
 #include "raftstore/lock/restore.h"
 #include "raftstore/lock/view.h"
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
 static struct lock_hold_view at(const struct lock_table *t, const char *path)
 {
@@ -47,9 +48,8 @@ static void assert_file(struct lock_table *t, const char *path, uint64_t file, u
 }
 
 /* The number stays the same when other links are removed. */
-static void test_links_share_the_file_number(void **state)
+TEST(test_links_share_the_file_number)
 {
-    (void)state;
     struct lock_table *t = lock_table_new();
     char name[2] = "b";
     assert_int_equal(step(t, LOCK_OP_SESSION_OPEN, "", "", 0), LOCK_OK);
@@ -81,9 +81,8 @@ static void test_links_share_the_file_number(void **state)
 }
 
 /* A renewal can also set an explicit time. */
-static void test_mtime_follows_the_last_renewal(void **state)
+TEST(test_mtime_follows_the_last_renewal)
 {
-    (void)state;
     struct lock_table *t = lock_table_new();
     assert_int_equal(step(t, LOCK_OP_SESSION_OPEN, "", "", 0), LOCK_OK);
     assert_int_equal(step(t, LOCK_OP_ACQUIRE, "a", "", 0), LOCK_OK);
@@ -123,11 +122,10 @@ static int change_row(void *arg, const struct lock_row *row)
 
 /* The digest covers the mtime, the file number and the ring of links, so that diverged nodes and
  * corrupt snapshots are detected. */
-static void test_digest_covers_file_metadata(void **state)
+TEST(test_digest_covers_file_metadata)
 {
     static const struct changed changes[] = {
         {.mtime_ns = 77}, {.mtime_ns = 78}, {.file_token = 2}, {.twin = 1}, {.twin = 3}};
-    (void)state;
     struct lock_table *t = lock_table_new();
     assert_int_equal(step(t, LOCK_OP_SESSION_OPEN, "", "", 0), LOCK_OK);
     assert_int_equal(step(t, LOCK_OP_ACQUIRE, "a", "", 77), LOCK_OK);
@@ -143,14 +141,4 @@ static void test_digest_covers_file_metadata(void **state)
         lock_table_free(c.t);
     }
     lock_table_free(t);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_links_share_the_file_number),
-        cmocka_unit_test(test_mtime_follows_the_last_renewal),
-        cmocka_unit_test(test_digest_covers_file_metadata),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,13 +2,13 @@
 #include "raftstore/lock/restore.h"
 #include "raftstore/lock/view.h"
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-static void test_write_at_an_offset_fills_the_gap_with_zeros(void **state)
+TEST(test_write_at_an_offset_fills_the_gap_with_zeros)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@1 s1 write a text=abc", "not_found"},
            {"@1 s1 write a text=abc make uid=1 gid=2", "ok #1 | file a#1"},
@@ -31,9 +31,8 @@ static void test_write_at_an_offset_fills_the_gap_with_zeros(void **state)
            {"see a", "lock file#1 1:2 0644 '' times=9,9"});
 }
 
-static void test_attribute_change_keeps_the_mtime(void **state)
+TEST(test_attribute_change_keeps_the_mtime)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@1 s1 write a make", "ok #1 | file a#1"},
            {"see a", "lock file#1 0:0 0644 '' times=1,1"},
@@ -50,9 +49,8 @@ static void test_attribute_change_keeps_the_mtime(void **state)
            {"@5 s1 link b,c file make perm=010000 kind=excl by=o1 ttl=50", "invalid"});
 }
 
-static void test_file_is_addressed_by_path_or_number(void **state)
+TEST(test_file_is_addressed_by_path_or_number)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 write a text=a make", "ok #1 | file a#1"},
            {"@0 s1 write a token=1 text=b", "ok #1 | file a#1"},
@@ -76,9 +74,8 @@ static void test_file_is_addressed_by_path_or_number(void **state)
 }
 
 /* The name in the command is preferred.  Otherwise all replicas choose the same name. */
-static void test_choice_among_hard_links_is_deterministic(void **state)
+TEST(test_choice_among_hard_links_is_deterministic)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
         {"@0 s1 mkdir d", "ok | mkdir d"}, {"@0 s1 write d/f make", "ok #1 | file d/f#1"},
@@ -97,9 +94,8 @@ static void test_choice_among_hard_links_is_deterministic(void **state)
 }
 
 /* The lease holder can write the file, which is removed with the lease. */
-static void test_lease_owns_its_file(void **state)
+TEST(test_lease_owns_its_file)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@1 s1 acquire a by=o1 X ttl=50 kind=excl uid=5 perm=0600",
             "ok #1 d51 | granted a o1 X#1"},
@@ -131,9 +127,8 @@ static void test_lease_owns_its_file(void **state)
            {"see s", "lock o1 X#6"});
 }
 
-static void test_partial_lease_keeps_the_file(void **state)
+TEST(test_partial_lease_keeps_the_file)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
         {"@0 s1 acquire a by=o1 X ttl=50 kind=posix", "ok #1 d50 | granted a o1 X#1"},
@@ -157,9 +152,8 @@ static void test_partial_lease_keeps_the_file(void **state)
         {"see b", "lock file#3 0:0 0000 't' times=0,0"});
 }
 
-static void test_linked_leases_share_one_file(void **state)
+TEST(test_linked_leases_share_one_file)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X ttl=50 kind=excl", "ok #1 d50 | granted a o1 X#1"},
            {"@0 s1 link a,b by=o1 kind=excl", "ok #2 d50 | granted b o1 X#2"},
@@ -181,9 +175,8 @@ static void test_linked_leases_share_one_file(void **state)
            {"see e", "lock file#4 0:0 0000 '' times=51,51 links=2"});
 }
 
-static void test_release_with_leave_keeps_the_file_and_its_number(void **state)
+TEST(test_release_with_leave_keeps_the_file_and_its_number)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X ttl=50 kind=excl uid=3 gid=4 perm=0640 note=text",
             "ok #1 d50 | granted a o1 X#1"},
@@ -205,9 +198,8 @@ static void test_release_with_leave_keeps_the_file_and_its_number(void **state)
            {"@3 s1 release e by=o1 leave kind=posix", "ok"}, {"see e", "nothing"});
 }
 
-static void test_creator_locks_its_file_ahead_of_waiters(void **state)
+TEST(test_creator_locks_its_file_ahead_of_waiters)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=p1 X ttl=50 kind=excl", "ok #1 d50 | granted a p1 X#1"},
            {"@0 s1 write a token=1 text=t", "ok #1 | file a#1"},
@@ -227,9 +219,8 @@ static void test_creator_locks_its_file_ahead_of_waiters(void **state)
            {"see c", "lock p1 X#5"});
 }
 
-static void test_existing_file_fails_only_locks_that_create_it(void **state)
+TEST(test_existing_file_fails_only_locks_that_create_it)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 write a make", "ok #1 | file a#1"},
            {"@0 s1 acquire a by=o1 X kind=excl ttl=50 wait=inf", "exists"},
@@ -247,9 +238,8 @@ static void test_existing_file_fails_only_locks_that_create_it(void **state)
            {"see a", "lock o2 X#4 file#1 0:0 0644 '' times=0,0"});
 }
 
-static void test_waiting_create_fails_when_the_file_appears(void **state)
+TEST(test_waiting_create_fails_when_the_file_appears)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X ttl=50 kind=excl", "ok #1 d50 | granted a o1 X#1"},
            {"@0 s1 acquire a by=o2 X ttl=50 kind=excl wait=inf",
@@ -261,9 +251,8 @@ static void test_waiting_create_fails_when_the_file_appears(void **state)
 }
 
 /* The new name from link(2) is a lock, and is removed like one. */
-static void test_link_to_a_file_creates_a_lock(void **state)
+TEST(test_link_to_a_file_creates_a_lock)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
         {"@0 s1 write tmp make text=pid uid=7 perm=0600", "ok #1 | file tmp#1"},
@@ -296,9 +285,8 @@ static void test_link_to_a_file_creates_a_lock(void **state)
                      "removed e#6; ended f o2 X#7 expired; removed f#6"});
 }
 
-static void test_rename_replaces_the_target_if_allowed(void **state)
+TEST(test_rename_replaces_the_target_if_allowed)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 write a make text=a", "ok #1 | file a#1"},
            {"@0 s1 write b make text=b", "ok #2 | file b#2"}, {"@1 s1 rename a,b file", "exists"},
@@ -320,9 +308,8 @@ static void test_rename_replaces_the_target_if_allowed(void **state)
 
 /* Other sessions hold their locks by name and must not lose them.  A waiter gets the name that it
  * requested. */
-static void test_rename_moves_only_the_locks_of_its_session(void **state)
+TEST(test_rename_moves_only_the_locks_of_its_session)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
         {"@0 open ttl=9000", "ok s2 d9000"}, {"@0 s1 write a make text=a", "ok #1 | file a#1"},
@@ -350,9 +337,8 @@ static void test_rename_moves_only_the_locks_of_its_session(void **state)
         {"see e", "nothing"});
 }
 
-static void test_rename_between_links_keeps_both_and_moves_the_lock(void **state)
+TEST(test_rename_between_links_keeps_both_and_moves_the_lock)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
         {"@0 s1 write a make", "ok #1 | file a#1"},
@@ -371,9 +357,8 @@ static void test_rename_between_links_keeps_both_and_moves_the_lock(void **state
         {"see a", "lock file#1 0:0 0644 '' times=0,0 links=2"});
 }
 
-static void test_moved_lock_displaces_no_holder_or_waiter(void **state)
+TEST(test_moved_lock_displaces_no_holder_or_waiter)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 open ttl=40", "ok s2 d40"}, {"@0 s1 write a make", "ok #1 | file a#1"},
            {"@0 s1 acquire a by=o1 X kind=flock", "ok #2 | granted a o1 X#2"},
@@ -392,9 +377,8 @@ static void test_moved_lock_displaces_no_holder_or_waiter(void **state)
             "file d#1"});
 }
 
-static void test_rename_does_not_replace_a_leased_file(void **state)
+TEST(test_rename_does_not_replace_a_leased_file)
 {
-    (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire l by=o1 X ttl=50 kind=excl", "ok #1 d50 | granted l o1 X#1"},
            {"@0 s1 write f make text=f", "ok #2 | file f#2"},
@@ -456,9 +440,8 @@ static void assert_limit(struct lock_table *t, const char *path, struct bytes te
                 after.directories == before.directories && after.last_token == before.last_token);
 }
 
-static void test_rename_limits_the_number_of_moved_locks(void **state)
+TEST(test_rename_limits_the_number_of_moved_locks)
 {
-    (void)state;
     struct lock_table *t = table_with_session();
     struct lock_effects e = write_file(t, "a", bytes_str("x"), 0, 0);
     struct lock_command c = {.op = LOCK_OP_ACQUIRE,
@@ -495,9 +478,8 @@ static void test_rename_limits_the_number_of_moved_locks(void **state)
     lock_table_free(t);
 }
 
-static void test_file_bytes_are_limited(void **state)
+TEST(test_file_bytes_are_limited)
 {
-    (void)state;
     static const char zeros[LOCK_FILE_BYTES_MAX + 1];
     struct bytes all = bytes_of(zeros, LOCK_FILE_BYTES_MAX), one = bytes_of(zeros, 1);
     struct lock_table *t = table_with_session();
@@ -520,9 +502,8 @@ static void test_file_bytes_are_limited(void **state)
     lock_table_free(t);
 }
 
-static void test_file_names_are_limited(void **state)
+TEST(test_file_names_are_limited)
 {
-    (void)state;
     struct lock_table *t = table_with_session();
     struct lock_effects e;
     char path[32];
@@ -548,31 +529,4 @@ static void test_file_names_are_limited(void **state)
     assert_int_equal(e.result.code, LOCK_OK); /* At the limit, the release leaves no file. */
     assert_int_equal(lock_lookup(t, bytes_str("l")).type, LOCK_NODE_NONE);
     lock_table_free(t);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_write_at_an_offset_fills_the_gap_with_zeros),
-        cmocka_unit_test(test_attribute_change_keeps_the_mtime),
-        cmocka_unit_test(test_file_is_addressed_by_path_or_number),
-        cmocka_unit_test(test_choice_among_hard_links_is_deterministic),
-        cmocka_unit_test(test_lease_owns_its_file),
-        cmocka_unit_test(test_partial_lease_keeps_the_file),
-        cmocka_unit_test(test_linked_leases_share_one_file),
-        cmocka_unit_test(test_release_with_leave_keeps_the_file_and_its_number),
-        cmocka_unit_test(test_creator_locks_its_file_ahead_of_waiters),
-        cmocka_unit_test(test_existing_file_fails_only_locks_that_create_it),
-        cmocka_unit_test(test_waiting_create_fails_when_the_file_appears),
-        cmocka_unit_test(test_link_to_a_file_creates_a_lock),
-        cmocka_unit_test(test_rename_replaces_the_target_if_allowed),
-        cmocka_unit_test(test_rename_moves_only_the_locks_of_its_session),
-        cmocka_unit_test(test_rename_between_links_keeps_both_and_moves_the_lock),
-        cmocka_unit_test(test_moved_lock_displaces_no_holder_or_waiter),
-        cmocka_unit_test(test_rename_does_not_replace_a_leased_file),
-        cmocka_unit_test(test_file_bytes_are_limited),
-        cmocka_unit_test(test_file_names_are_limited),
-        cmocka_unit_test(test_rename_limits_the_number_of_moved_locks),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* The grant that LOCK_EFFECT_WAIT_READY reports, and the promise that its deadline holds. */
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
 /* A gateway s1, a mount s2, and a holder of the lock "a". */
 #define SETUP(level)                                                                               \
@@ -15,9 +16,8 @@
 #define IS_HELD {"@999 s2 acquire a by=rival X", "conflict holder=http/o"}
 #define RENEWED " | renewed a http/o X#2"
 
-static void test_event_has_the_deadline_of_the_lease(void **state)
+TEST(test_event_has_the_deadline_of_the_lease)
 {
-    (void)state;
     /* A later poll extends the wait lease, but not the grant. */
     SCRIPT(HANDOFF, {"@900 s1 wait wait_id=w cursor=2", "ok s3 cursor=2"}, IS_HELD,
            {"@1000 tick", "ok | ended a http/o X#2 expired"});
@@ -30,9 +30,8 @@ static void test_event_has_the_deadline_of_the_lease(void **state)
      " wait_ttl=1000 ttl=5000",                                                                    \
      "waiting s3 | queued a http/" owner " X"}
 
-static void test_second_unacknowledged_grant_is_reported_without_a_cursor(void **state)
+TEST(test_second_unacknowledged_grant_is_reported_without_a_cursor)
 {
-    (void)state;
     SCRIPT(
         SETUP("10"), WAITER, QUEUE("p", "8"), QUEUE("q", "9"),
         {"@100 s1 release a by=h", "ok | ended a h X#1 released; granted a http/o X#2 s3/7; "
@@ -43,17 +42,15 @@ static void test_second_unacknowledged_grant_is_reported_without_a_cursor(void *
         {"s1 wait wait_id=w", "ok s3 ticket=7 ticket=8 ticket=9 cursor=6"});
 }
 
-static void test_level_9_reports_no_grant_and_lets_a_mount_shorten_it(void **state)
+TEST(test_level_9_reports_no_grant_and_lets_a_mount_shorten_it)
 {
-    (void)state;
     SCRIPT(SETUP("9"), WAITER, {"@100 s1 release a by=h", GRANTED},
            {"s2 renew a token=2 ttl=10", "ok #2 d1000" RENEWED},
            {"s2 renew a token=2 ttl=10", "ok #2 d110" RENEWED});
 }
 
-static void test_other_owners_get_no_grant_and_can_shorten_their_leases(void **state)
+TEST(test_other_owners_get_no_grant_and_can_shorten_their_leases)
 {
-    (void)state;
     SCRIPT(SETUP("10"), {"s1 renew a by=h ttl=500", "ok #1 d500 | renewed a h X#1"},
            {"s1 acquire a by=o X ttl=5000 wait_id=w ticket=7 wait_ttl=1000",
             "waiting s3 | queued a o X; wanted a h X#1"},
@@ -62,9 +59,8 @@ static void test_other_owners_get_no_grant_and_can_shorten_their_leases(void **s
             "ok | ended a h X#1 released; granted a o X#2 s3/7; ready s1 ticket=7 cursor=2"});
 }
 
-static void test_sets_and_pools_get_no_grant(void **state)
+TEST(test_sets_and_pools_get_no_grant)
 {
-    (void)state;
     SCRIPT(SETUP("10"),
            {"s1 acquire a,b by=http/o X ttl=5000 no_less wait_id=w ticket=7 wait_ttl=1000",
             "waiting s3 | queued a http/o X; queued b http/o X; wanted a h X#1"},
@@ -82,9 +78,8 @@ static void test_sets_and_pools_get_no_grant(void **state)
             "a http/o X#3 s3/7; ready s1 ticket=7 cursor=2"});
 }
 
-static void test_lease_that_the_owner_already_had_is_not_reported(void **state)
+TEST(test_lease_that_the_owner_already_had_is_not_reported)
 {
-    (void)state;
     SCRIPT(SETUP("10"),
            {"s1 acquire a by=http/o X ttl=5000 wait=inf",
             "queued | queued a http/o X; wanted a h X#1"},
@@ -102,27 +97,24 @@ static void test_lease_that_the_owner_already_had_is_not_reported(void **state)
          "a http/o X#3 s3/7; ready s1 ticket=7 cursor=3"});
 }
 
-static void test_renewals_of_another_session_keep_the_deadline(void **state)
+TEST(test_renewals_of_another_session_keep_the_deadline)
 {
-    (void)state;
     SCRIPT(HANDOFF, {"s2 renew a token=2 ttl=10", "ok #2 d1000" RENEWED},
            {"s2 renew a token=2 ttl=10", "ok #2 d1000" RENEWED}, IS_HELD);
     SCRIPT(HANDOFF, {"s2 renew a token=2 ttl=2000", "ok #2 d2100" RENEWED},
            {"s2 renew a by=http/o ttl=10", "ok #2 d2100" RENEWED}, IS_HELD);
 }
 
-static void test_repeated_acquires_keep_the_deadline(void **state)
+TEST(test_repeated_acquires_keep_the_deadline)
 {
-    (void)state;
     SCRIPT(HANDOFF,
            {ACQUIRE " ttl=10", "ok #2 d1000" RENEWED "; s-ended s3; ready s1 ticket=0 cursor=0"},
            {ACQUIRE " ttl=10", "ok #2 d1000" RENEWED},
            {"s1 acquire a by=http/o X ttl=10", "ok #2 d1000" RENEWED}, IS_HELD);
 }
 
-static void test_lease_outlives_its_wait_lease(void **state)
+TEST(test_lease_outlives_its_wait_lease)
 {
-    (void)state;
     SCRIPT(
         HANDOFF,
         {"s1 cancel by=http/o wait_id=w ticket=7", "ok | s-ended s3; ready s1 ticket=0 cursor=0"},
@@ -133,9 +125,8 @@ static void test_lease_outlives_its_wait_lease(void **state)
         {"s2 renew a token=2 ttl=10", "ok #2 d1000" RENEWED}, IS_HELD);
 }
 
-static void test_shorter_wait_ttl_keeps_the_deadline(void **state)
+TEST(test_shorter_wait_ttl_keeps_the_deadline)
 {
-    (void)state;
     SCRIPT(HANDOFF,
            {"s1 acquire a by=http/p X ttl=50 wait_id=w ticket=8 wait_ttl=50",
             "waiting s3 | queued a http/p X; wanted a http/o X#2"},
@@ -143,17 +134,15 @@ static void test_shorter_wait_ttl_keeps_the_deadline(void **state)
 }
 
 /* A gateway undoes only a token that a command has returned, and such a command renews the lease. */
-static void test_late_undo_does_not_release_the_lease(void **state)
+TEST(test_late_undo_does_not_release_the_lease)
 {
-    (void)state;
     SCRIPT(HANDOFF, {"s1 release a token=1 untouched", "not_owner"},
            {"s1 acquire a by=http/o X ttl=10 no_less", "ok #2 d1000" RENEWED},
            {"s1 release a token=2 untouched", "not_owner"}, IS_HELD);
 }
 
-static void test_only_a_detach_or_a_release_gives_up_the_deadline(void **state)
+TEST(test_only_a_detach_or_a_release_gives_up_the_deadline)
 {
-    (void)state;
     SCRIPT(HANDOFF, {"s1 renew a token=2 ttl=10 handover=adopt adopter=p", "ok #2 d1000" RENEWED},
            {"s1 renew a token=2 ttl=10", "ok #2 d1000" RENEWED},
            {"s1 renew a token=2 ttl=10 handover=detach adopter=p", "ok #2 d1000" RENEWED},
@@ -162,41 +151,18 @@ static void test_only_a_detach_or_a_release_gives_up_the_deadline(void **state)
            {"@111 tick", "ok | ended a http/o X#2 expired"});
 }
 
-static void test_recovered_cluster_keeps_the_deadline(void **state)
+TEST(test_recovered_cluster_keeps_the_deadline)
 {
-    (void)state;
     SCRIPT(HANDOFF,
            {"epoch epoch=1", "ok | s-ended s1; s-ended s2; s-ended s3; ready s1 ticket=0 cursor=0"},
            {"@999 tick", "ok"}, {"@1001 tick", "ok | ended a http/o X#2 expired"});
 }
 
-static void test_closed_ticket_refuses_a_late_acquire(void **state)
+TEST(test_closed_ticket_refuses_a_late_acquire)
 {
-    (void)state;
     SCRIPT(
         HANDOFF,
         {"s1 cancel by=http/o wait_id=w ticket=7", "ok | s-ended s3; ready s1 ticket=0 cursor=0"},
         {"s1 release a by=http/o token=2 owned", "ok | ended a http/o X#2 released"},
         {ACQUIRE " ttl=5000", "conflict"});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_event_has_the_deadline_of_the_lease),
-        cmocka_unit_test(test_second_unacknowledged_grant_is_reported_without_a_cursor),
-        cmocka_unit_test(test_level_9_reports_no_grant_and_lets_a_mount_shorten_it),
-        cmocka_unit_test(test_other_owners_get_no_grant_and_can_shorten_their_leases),
-        cmocka_unit_test(test_sets_and_pools_get_no_grant),
-        cmocka_unit_test(test_lease_that_the_owner_already_had_is_not_reported),
-        cmocka_unit_test(test_renewals_of_another_session_keep_the_deadline),
-        cmocka_unit_test(test_repeated_acquires_keep_the_deadline),
-        cmocka_unit_test(test_lease_outlives_its_wait_lease),
-        cmocka_unit_test(test_shorter_wait_ttl_keeps_the_deadline),
-        cmocka_unit_test(test_late_undo_does_not_release_the_lease),
-        cmocka_unit_test(test_only_a_detach_or_a_release_gives_up_the_deadline),
-        cmocka_unit_test(test_recovered_cluster_keeps_the_deadline),
-        cmocka_unit_test(test_closed_ticket_refuses_a_late_acquire),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,18 +1,17 @@
 /* File identity in the lock table: rename, remove and directories. */
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
-static void test_ids_are_invalid_below_their_feature_level(void **state)
+TEST(test_ids_are_invalid_below_their_feature_level)
 {
-    (void)state;
     SCRIPT({"@0 level level=3", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"s1 write a make in=1", "invalid"}, {"level level=4", "ok"},
            {"s1 write a make in=1", "ok #1 | file a#1"}, {"s1 write a make create in=1", "exists"});
 }
 
 /* The parent id decides which lock is taken, not the path that the mount saw last. */
-static void test_parent_id_overrides_the_path(void **state)
+TEST(test_parent_id_overrides_the_path)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
         {"open ttl=9000", "ok s2 d9000"}, {"s1 mkdir d", "ok | mkdir d"},
@@ -23,9 +22,8 @@ static void test_parent_id_overrides_the_path(void **state)
         {"s1 rmdir e", "ok | rmdir e"}, {"s2 acquire d/job by=o2 kind=flock X in=2", "no_parent"});
 }
 
-static void test_lease_in_a_renamed_directory_reports_its_path(void **state)
+TEST(test_lease_in_a_renamed_directory_reports_its_path)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
         {"s1 mkdir d", "ok | mkdir d"}, {"s1 rename d,e file in=1 into=1", "ok | rmdir d; mkdir e"},
@@ -35,9 +33,8 @@ static void test_lease_in_a_renamed_directory_reports_its_path(void **state)
 }
 
 /* A mkdir lease and the directory that it becomes have one id. */
-static void test_mkdir_lease_keeps_its_id_as_a_directory(void **state)
+TEST(test_mkdir_lease_keeps_its_id_as_a_directory)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"},
            {"s1 acquire m by=o1 X kind=mkdir ttl=100 in=1", "ok #1 d100 | granted m o1 X#1"},
@@ -47,9 +44,8 @@ static void test_mkdir_lease_keeps_its_id_as_a_directory(void **state)
 }
 
 /* The holder gets a new token, its first token stays valid, and waiters follow the file. */
-static void test_rename_moves_lock(void **state)
+TEST(test_rename_moves_lock)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"}, {"s1 write a make create in=1", "ok #1 | file a#1"},
            {"s1 acquire a by=o1 kind=flock X in=1 fd=1", "ok #2 | granted a o1 X#2"},
@@ -63,9 +59,8 @@ static void test_rename_moves_lock(void **state)
 }
 
 /* An older mount cannot follow the file, neither to wait nor to write. */
-static void test_waiter_of_an_older_mount_blocks_rename(void **state)
+TEST(test_waiter_of_an_older_mount_blocks_rename)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"}, {"s1 write a make create in=1", "ok #1 | file a#1"},
            {"s1 acquire a by=o1 kind=flock X in=1 fd=1", "ok #2 | granted a o1 X#2"},
@@ -78,9 +73,8 @@ static void test_waiter_of_an_older_mount_blocks_rename(void **state)
 }
 
 /* The lease keeps its token, and releasing it removes the replacement file. */
-static void test_rename_over_own_lease_keeps_the_lease(void **state)
+TEST(test_rename_over_own_lease_keeps_the_lease)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"}, {"s1 write a make create in=1", "ok #1 | file a#1"},
            {"s1 acquire l by=o1 X kind=excl ttl=100 make in=1", "ok #2 d100 | granted l o1 X#2"},
@@ -92,9 +86,8 @@ static void test_rename_over_own_lease_keeps_the_lease(void **state)
 }
 
 /* A directory cannot be renamed while a holder by name has a lock below it. */
-static void test_lock_held_by_name_blocks_directory_rename(void **state)
+TEST(test_lock_held_by_name_blocks_directory_rename)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
         {"open ttl=9000", "ok s2 d9000"}, {"s1 mkdir d", "ok | mkdir d"},
@@ -106,9 +99,8 @@ static void test_lock_held_by_name_blocks_directory_rename(void **state)
 }
 
 /* The lock of a removed file neither blocks nor releases that of its successor. */
-static void test_lock_of_a_removed_file_is_independent(void **state)
+TEST(test_lock_of_a_removed_file_is_independent)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"}, {"s1 write a make create in=1", "ok #1 | file a#1"},
            {"s1 acquire a by=o1 kind=flock X in=1 fd=1", "ok #2 | granted a o1 X#2"},
@@ -126,9 +118,8 @@ static void test_lock_of_a_removed_file_is_independent(void **state)
            {"see a", "lock o4 X#4 file#3 0:0 0644 '' times=0,0"});
 }
 
-static void test_holder_by_name_keeps_a_removed_name(void **state)
+TEST(test_holder_by_name_keeps_a_removed_name)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"}, {"s1 write a make create in=1", "ok #1 | file a#1"},
            {"s1 acquire a by=o1 kind=flock X in=1 fd=1 or_name", "ok #2 | granted a o1 X#2"},
@@ -138,9 +129,8 @@ static void test_holder_by_name_keeps_a_removed_name(void **state)
 }
 
 /* The waiters of a holder by name stay at the name, even if that hold ends first. */
-static void test_waiters_stay_at_the_name(void **state)
+TEST(test_waiters_stay_at_the_name)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"},
            {"s1 acquire a by=o1 kind=flock S in=1", "ok #1 | granted a o1 S#1"},
@@ -157,9 +147,8 @@ static void test_waiters_stay_at_the_name(void **state)
 }
 
 /* The text outlives the lease, and the id of a removed file is not used again. */
-static void test_contents_outlive_an_api_lease(void **state)
+TEST(test_contents_outlive_an_api_lease)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"},
            {"s1 acquire a by=api X ttl=100", "ok #1 d100 | granted a api X#1"},
@@ -171,9 +160,8 @@ static void test_contents_outlive_an_api_lease(void **state)
 }
 
 /* The file stays at the old name, so the lease must not become a second name of it. */
-static void test_renamed_api_lease_gets_new_file(void **state)
+TEST(test_renamed_api_lease_gets_new_file)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"s1 acquire a by=api X ttl=100", "ok #1 d100 | granted a api X#1"},
            {"s1 write a token=1 text=old", "ok #1 | file a#1"},
@@ -182,9 +170,8 @@ static void test_renamed_api_lease_gets_new_file(void **state)
 }
 
 /* A locked file outlives the lease of its directory, which takes no new files. */
-static void test_expired_directory_remains_until_its_file_is_unlocked(void **state)
+TEST(test_expired_directory_remains_until_its_file_is_unlocked)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"},
            {"s1 acquire m by=o1 X kind=mkdir ttl=100 in=1", "ok #1 d100 | granted m o1 X#1"},
@@ -199,9 +186,8 @@ static void test_expired_directory_remains_until_its_file_is_unlocked(void **sta
 }
 
 /* Evicting the last holder removes the file, so the request locks the removed file. */
-static void test_eviction_removes_file(void **state)
+TEST(test_eviction_removes_file)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"}, {"open ttl=50", "ok s3 d50"},
            {"s1 acquire m by=o1 X kind=mkdir ttl=100 in=1", "ok #1 d100 | granted m o1 X#1"},
@@ -214,34 +200,10 @@ static void test_eviction_removes_file(void **state)
             "/removed/2 o2 X#4"});
 }
 
-static void test_too_big_is_reported_only_to_mounts_with_ids(void **state)
+TEST(test_too_big_is_reported_only_to_mounts_with_ids)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"}, {"s1 write a make create in=1", "ok #1 | file a#1"},
            {"s1 write a text=x at=16384 in=1 fd=1", "too_big"},
            {"s1 write a text=x at=16384", "limit"});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_ids_are_invalid_below_their_feature_level),
-        cmocka_unit_test(test_parent_id_overrides_the_path),
-        cmocka_unit_test(test_lease_in_a_renamed_directory_reports_its_path),
-        cmocka_unit_test(test_mkdir_lease_keeps_its_id_as_a_directory),
-        cmocka_unit_test(test_rename_moves_lock),
-        cmocka_unit_test(test_waiter_of_an_older_mount_blocks_rename),
-        cmocka_unit_test(test_rename_over_own_lease_keeps_the_lease),
-        cmocka_unit_test(test_lock_held_by_name_blocks_directory_rename),
-        cmocka_unit_test(test_lock_of_a_removed_file_is_independent),
-        cmocka_unit_test(test_holder_by_name_keeps_a_removed_name),
-        cmocka_unit_test(test_waiters_stay_at_the_name),
-        cmocka_unit_test(test_contents_outlive_an_api_lease),
-        cmocka_unit_test(test_renamed_api_lease_gets_new_file),
-        cmocka_unit_test(test_expired_directory_remains_until_its_file_is_unlocked),
-        cmocka_unit_test(test_eviction_removes_file),
-        cmocka_unit_test(test_too_big_is_reported_only_to_mounts_with_ids),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

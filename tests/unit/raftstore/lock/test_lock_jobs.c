@@ -1,14 +1,14 @@
 /* Handovers, receipts, and the requests that can choose among locks or slots. */
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
 /* Two gateways, s1 and s2. */
 #define SETUP                                                                                      \
     {"@0 level level=9", "ok"}, {"open ttl=900000", "ok s1 d900000"},                              \
         {"open ttl=900000", "ok s2 d900000"}
 
-static void test_lease_has_one_adopter_at_a_time(void **state)
+TEST(test_lease_has_one_adopter_at_a_time)
 {
-    (void)state;
     SCRIPT(
         SETUP, {"s1 acquire a by=o X ttl=50", "ok #1 d50 | granted a o X#1"},
         {"s1 renew a token=1 ttl=5000 handover=detach", "ok #1 d5000 | renewed a o X#1"},
@@ -25,9 +25,8 @@ static void test_lease_has_one_adopter_at_a_time(void **state)
          "ok #1 d150 | renewed a o X#1"});
 }
 
-static void test_adoption_does_not_shorten_a_lease_that_is_in_use(void **state)
+TEST(test_adoption_does_not_shorten_a_lease_that_is_in_use)
 {
-    (void)state;
     SCRIPT(
         SETUP, {"s1 acquire a by=o X ttl=50", "ok #1 d50 | granted a o X#1"},
         {"s1 renew a token=1 ttl=5000 handover=detach", "ok #1 d5000 | renewed a o X#1"},
@@ -35,9 +34,8 @@ static void test_adoption_does_not_shorten_a_lease_that_is_in_use(void **state)
         {"s2 renew a token=1 ttl=100 handover=adopt adopter=x", "ok #1 d5000 | renewed a o X#1"});
 }
 
-static void test_finished_job_keeps_its_lock_only_for_its_period(void **state)
+TEST(test_finished_job_keeps_its_lock_only_for_its_period)
 {
-    (void)state;
     SCRIPT(
         SETUP, {"s1 acquire a by=o X ttl=5000", "ok #1 d5000 | granted a o X#1"},
         {"@10 s2 renew a token=1 ttl=90 handover=finish request=r", "ok | renewed a o X#1"},
@@ -46,9 +44,8 @@ static void test_finished_job_keeps_its_lock_only_for_its_period(void **state)
         {"@100 s1 renew a token=1 ttl=90 handover=finish request=r", "ok | ended a o X#1 expired"});
 }
 
-static void test_only_the_same_release_succeeds_twice(void **state)
+TEST(test_only_the_same_release_succeeds_twice)
 {
-    (void)state;
     SCRIPT(SETUP, {"s1 acquire a by=o X ttl=50", "ok #1 d50 | granted a o X#1"},
            {"s1 release a token=1 request=r", "ok | ended a o X#1 released"},
            {"s2 release a token=1 request=r", "ok"},
@@ -56,9 +53,8 @@ static void test_only_the_same_release_succeeds_twice(void **state)
            {"@600000 s2 release a token=1 request=r", "not_held"});
 }
 
-static void test_finished_wait_is_neither_queued_nor_granted_again(void **state)
+TEST(test_finished_wait_is_neither_queued_nor_granted_again)
 {
-    (void)state;
     SCRIPT(SETUP,
            {"s1 acquire a by=o X ttl=50 wait_id=w ticket=1 wait_ttl=99",
             "ok #1 d50 | granted a o X#1"},
@@ -74,9 +70,8 @@ static void test_finished_wait_is_neither_queued_nor_granted_again(void **state)
             "waiting s3 | queued a o X; wanted a h X#2"});
 }
 
-static void test_pool_skips_members_that_cannot_be_locked(void **state)
+TEST(test_pool_skips_members_that_cannot_be_locked)
 {
-    (void)state;
     SCRIPT(SETUP, {"s1 acquire d/x by=h X parents", "ok #1 | mkdir d; granted d/x h X#1"},
            {"s1 acquire f by=h X", "ok #2 | granted f h X#2"},
            {"s1 acquire d,f/x,a by=o X ttl=50 any", "ok #3 d50 index=2 | granted a o X#3"},
@@ -88,9 +83,8 @@ static void test_pool_skips_members_that_cannot_be_locked(void **state)
             "queued index=1 | queued a q X; wanted a o X#3"});
 }
 
-static void test_waiter_does_not_yield_to_a_slot_that_it_does_not_need(void **state)
+TEST(test_waiter_does_not_yield_to_a_slot_that_it_does_not_need)
 {
-    (void)state;
     SCRIPT(SETUP, {"s1 acquire a by=service X limit=2", "ok #1 | granted a service K2#1"},
            {"s1 acquire b by=service X limit=2", "ok #2 | granted b service K2#2"},
            {"s1 acquire a by=j1 X limit=2", "ok #3 | granted a j1 K2#3"},
@@ -105,9 +99,8 @@ static void test_waiter_does_not_yield_to_a_slot_that_it_does_not_need(void **st
             "ok | ended b j2 K2#4 released; granted a both K2#5 s2/1; granted b both K2#6 s2/1"});
 }
 
-static void test_waiter_does_not_yield_to_a_member_that_it_does_not_need(void **state)
+TEST(test_waiter_does_not_yield_to_a_member_that_it_does_not_need)
 {
-    (void)state;
     SCRIPT(
         SETUP, {"s1 acquire a by=service S", "ok #1 | granted a service S#1"},
         {"s1 acquire b by=j1 S", "ok #2 | granted b j1 S#2"},
@@ -119,16 +112,14 @@ static void test_waiter_does_not_yield_to_a_member_that_it_does_not_need(void **
         {"s1 acquire b by=j3 S", "conflict"});
 }
 
-static void test_count_respects_a_lock_delay(void **state)
+TEST(test_count_respects_a_lock_delay)
 {
-    (void)state;
     SCRIPT(SETUP, {"s1 acquire a by=h X ttl=50 delay=100", "ok #1 d50 | granted a h X#1"},
            {"@50 s1 acquire a,b by=o X ttl=50 any count=2", "delayed | ended a h X#1 expired"});
 }
 
-static void test_count_evicts_a_lapsed_holder_of_its_last_member(void **state)
+TEST(test_count_evicts_a_lapsed_holder_of_its_last_member)
 {
-    (void)state;
     SCRIPT(SETUP, {"open ttl=100", "ok s3 d100"},
            {"s1 acquire a by=h X", "ok #1 | granted a h X#1"},
            {"s3 acquire c by=dead X", "ok #2 | granted c dead X#2"},
@@ -138,30 +129,11 @@ static void test_count_evicts_a_lapsed_holder_of_its_last_member(void **state)
             "granted b o X#3; granted c o X#4"});
 }
 
-static void test_lapsed_shared_tree_lock_does_not_block_a_waiter(void **state)
+TEST(test_lapsed_shared_tree_lock_does_not_block_a_waiter)
 {
-    (void)state;
     SCRIPT(SETUP, {"open ttl=100", "ok s3 d100"},
            {"s3 acquire .holdfast by=dead S", "ok #1 | granted .holdfast dead S#1"},
            {"s1 acquire a by=o X wait=inf", "queued | queued a o X"},
            {"@100 tick",
             "ok | ended .holdfast dead S#1 session_ended; s-ended s3; granted a o X#2 s1/1"});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_lease_has_one_adopter_at_a_time),
-        cmocka_unit_test(test_adoption_does_not_shorten_a_lease_that_is_in_use),
-        cmocka_unit_test(test_finished_job_keeps_its_lock_only_for_its_period),
-        cmocka_unit_test(test_only_the_same_release_succeeds_twice),
-        cmocka_unit_test(test_finished_wait_is_neither_queued_nor_granted_again),
-        cmocka_unit_test(test_pool_skips_members_that_cannot_be_locked),
-        cmocka_unit_test(test_waiter_does_not_yield_to_a_slot_that_it_does_not_need),
-        cmocka_unit_test(test_waiter_does_not_yield_to_a_member_that_it_does_not_need),
-        cmocka_unit_test(test_count_respects_a_lock_delay),
-        cmocka_unit_test(test_count_evicts_a_lapsed_holder_of_its_last_member),
-        cmocka_unit_test(test_lapsed_shared_tree_lock_does_not_block_a_waiter),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* The holds of a lapsed session look released, and return only if no other client changed them. */
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
 #define SESSIONS {"open ttl=100", "ok s1 d100"}, {"open ttl=9000", "ok s2 d9000"}
 #define START    {"@0 level level=8", "ok"}, SESSIONS
@@ -16,26 +17,23 @@
         {"@100 tick", "ok | lapsed s1; ended a o1 S#2 session_ended (others)"}
 #define FILE_EVICTED "ended a o1 S#2 session_ended (holder); s-ended s1"
 
-static void test_hold_and_implicit_parent_vanish_and_return(void **state)
+TEST(test_hold_and_implicit_parent_vanish_and_return)
 {
-    (void)state;
     SCRIPT(LAPSED_NAME, {"see d/a", "nothing"}, {"see d", "nothing"}, {"ls /", ""},
            {"ls d", "not_found"},
            {"s1 keepalive", "ok d200 | granted d/a o1 X#1 (others); resumed s1"},
            {"see d/a", "lock o1 X#1"}, {"ls /", " d"});
 }
 
-static void test_names_above_and_below_are_free(void **state)
+TEST(test_names_above_and_below_are_free)
 {
-    (void)state;
     SCRIPT(LAPSED_NAME, {"s2 acquire d by=o2 X", "ok #2 | " NAME_EVICTED "; granted d o2 X#2"});
     SCRIPT(LAPSED_NAME, {"s2 acquire d/a/b by=o2 X parents",
                          "ok #2 | " NAME_EVICTED "; mkdir d; mkdir d/a; granted d/a/b o2 X#2"});
 }
 
-static void test_change_through_any_name_ends_the_session(void **state)
+TEST(test_change_through_any_name_ends_the_session)
 {
-    (void)state;
     SCRIPT(LAPSED_FILE, {"s2 write b text=x in=1", "ok #1 | " FILE_EVICTED "; file b#1"});
     SCRIPT(LAPSED_FILE, {"s2 write b perm=0 in=1", "ok #1 | " FILE_EVICTED "; file b#1"});
     SCRIPT(LAPSED_FILE, {"s2 remove b unlocked in=1", "ok | " FILE_EVICTED "; removed b#1"});
@@ -44,18 +42,16 @@ static void test_change_through_any_name_ends_the_session(void **state)
            {"s2 rename b,c file in=1 into=1", "ok | " FILE_EVICTED "; removed b#1; file c#1"});
 }
 
-static void test_write_below_a_tree_lock_ends_the_session(void **state)
+TEST(test_write_below_a_tree_lock_ends_the_session)
 {
-    (void)state;
     SCRIPT(START, {"s1 acquire .holdfast by=o1 X", "ok #1 | granted .holdfast o1 X#1"},
            {"@100 tick", "ok | lapsed s1; ended .holdfast o1 X#1 session_ended (others)"},
            {"s2 write a make",
             "ok #2 | ended .holdfast o1 X#1 session_ended (holder); s-ended s1; file a#2"});
 }
 
-static void test_commands_that_change_nothing_held_keep_the_session(void **state)
+TEST(test_commands_that_change_nothing_held_keep_the_session)
 {
-    (void)state;
     SCRIPT(LAPSED_NAME, {"s2 acquire d/b,d/a by=o2 X any parents", "ok #2 | granted d/b o2 X#2"},
            {"ls d", " b"}, {"s2 rmdir d", "not_empty"}, {"s2 release d/a by=o2", "not_held"},
            {"s2 write c make held_token=1", "not_held"});
@@ -63,32 +59,16 @@ static void test_commands_that_change_nothing_held_keep_the_session(void **state
            {"s2 acquire a by=o2 kind=flock S in=1 fd=1", "ok #3 | granted a o2 S#3"});
 }
 
-static void test_break_finds_no_hold_and_prevents_its_return(void **state)
+TEST(test_break_finds_no_hold_and_prevents_its_return)
 {
-    (void)state;
     SCRIPT(LAPSED_NAME, {"s2 break d/a token=1", "not_held | " NAME_EVICTED});
 }
 
-static void test_level_upgrade_hides_holds_that_lapsed_earlier(void **state)
+TEST(test_level_upgrade_hides_holds_that_lapsed_earlier)
 {
-    (void)state;
     SCRIPT({"@0 level level=7", "ok"}, SESSIONS,
            {"s1 acquire a by=o1 X", "ok #1 | granted a o1 X#1"}, {"@100 tick", "ok | lapsed s1"},
            {"see a", "lock o1 X#1"}, {"s2 mkdir a/b", "not_dir"},
            {"level level=8", "ok | ended a o1 X#1 session_ended (others)"}, {"see a", "nothing"},
            {"level level=8", "ok"});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_hold_and_implicit_parent_vanish_and_return),
-        cmocka_unit_test(test_names_above_and_below_are_free),
-        cmocka_unit_test(test_change_through_any_name_ends_the_session),
-        cmocka_unit_test(test_write_below_a_tree_lock_ends_the_session),
-        cmocka_unit_test(test_commands_that_change_nothing_held_keep_the_session),
-        cmocka_unit_test(test_break_finds_no_hold_and_prevents_its_return),
-        cmocka_unit_test(test_level_upgrade_hides_holds_that_lapsed_earlier),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,10 @@
 /* File identity in the lock table: all hard links of a file share one lock. */
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
 /* A link reissues the token, and the lock survives the removal of its first name. */
-static void test_hard_links_share_one_lock(void **state)
+TEST(test_hard_links_share_one_lock)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"}, {"s1 write a make create in=1", "ok #1 | file a#1"},
            {"s1 acquire a by=o1 kind=flock X in=1 fd=1", "ok #2 | granted a o1 X#2"},
@@ -17,9 +17,8 @@ static void test_hard_links_share_one_lock(void **state)
            {"s1 release a by=o1 in=1 fd=1", "ok | ended b o1 X#2^3 released"});
 }
 
-static void test_tree_lock_above_any_link_covers_the_file(void **state)
+TEST(test_tree_lock_above_any_link_covers_the_file)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
         {"open ttl=9000", "ok s2 d9000"}, {"s1 write a make create in=1", "ok #1 | file a#1"},
@@ -32,9 +31,8 @@ static void test_tree_lock_above_any_link_covers_the_file(void **state)
 }
 
 /* A holder by name keeps every name, unless its session has lapsed. */
-static void test_holder_by_name_keeps_every_link(void **state)
+TEST(test_holder_by_name_keeps_every_link)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"}, {"s1 write a make create in=1", "ok #1 | file a#1"},
            {"open ttl=50", "ok s3 d50"}, {"s1 link a,b file in=1 into=1", "ok | file b#1"},
@@ -45,9 +43,8 @@ static void test_holder_by_name_keeps_every_link(void **state)
 }
 
 /* The holder of the target name must not come to hold the other names too. */
-static void test_linked_file_cannot_be_renamed_onto_a_locked_name(void **state)
+TEST(test_linked_file_cannot_be_renamed_onto_a_locked_name)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"}, {"s1 write a make create in=1", "ok #1 | file a#1"},
            {"s1 link a,b file in=1 into=1", "ok | file b#1"},
@@ -58,9 +55,8 @@ static void test_linked_file_cannot_be_renamed_onto_a_locked_name(void **state)
 }
 
 /* All linked leases end together, and waiters at different names still exclude each other. */
-static void test_linked_leases_end_together(void **state)
+TEST(test_linked_leases_end_together)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"},
            {"s1 acquire a by=o1 X kind=excl ttl=100 make in=1", "ok #1 d100 | granted a o1 X#1"},
@@ -73,9 +69,8 @@ static void test_linked_leases_end_together(void **state)
 }
 
 /* Two linked leases are one file even if it has no contents. */
-static void test_rename_between_linked_leases_keeps_both_names(void **state)
+TEST(test_rename_between_linked_leases_keeps_both_names)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"},
            {"s1 acquire a by=o1 X kind=excl ttl=100 in=1", "ok #1 d100 | granted a o1 X#1"},
@@ -85,9 +80,8 @@ static void test_rename_between_linked_leases_keeps_both_names(void **state)
            {"ls /", " a b"});
 }
 
-static void test_linked_directory_lease_becomes_a_directory(void **state)
+TEST(test_linked_directory_lease_becomes_a_directory)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"},
            {"s1 acquire a by=o1 X kind=excl ttl=100", "ok #1 d100 | granted a o1 X#1"},
@@ -98,9 +92,8 @@ static void test_linked_directory_lease_becomes_a_directory(void **state)
 }
 
 /* The link is a lease on the file, but its name stays when the lease expires. */
-static void test_link_by_an_older_mount_locks_the_file(void **state)
+TEST(test_link_by_an_older_mount_locks_the_file)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"},
            {"s1 write d/a make parents", "ok #1 | mkdir d; file d/a#1"},
@@ -114,9 +107,8 @@ static void test_link_by_an_older_mount_locks_the_file(void **state)
 }
 
 /* Waiters that queued under different names at an older level exclude each other. */
-static void test_waiters_stay_exclusive_after_a_level_upgrade(void **state)
+TEST(test_waiters_stay_exclusive_after_a_level_upgrade)
 {
-    (void)state;
     SCRIPT({"@0 level level=3", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"s1 write a make", "ok #1 | file a#1"},
            {"s1 link a,b file by=o1 kind=excl ttl=100", "ok #2 d100 | granted b o1 X#2"},
@@ -126,20 +118,4 @@ static void test_waiters_stay_exclusive_after_a_level_upgrade(void **state)
            {"s1 acquire a by=o3 kind=flock X wait=inf", "queued | queued a o3 X; wanted a o1 X#3"},
            {"level level=4", "ok"}, {"s1 release a by=o1", "ok | ended a o1 X#3 released"},
            {"s1 release b by=o2", "ok | ended b o2 X#4 released; granted a o3 X#5 s1/6"});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_hard_links_share_one_lock),
-        cmocka_unit_test(test_tree_lock_above_any_link_covers_the_file),
-        cmocka_unit_test(test_holder_by_name_keeps_every_link),
-        cmocka_unit_test(test_linked_file_cannot_be_renamed_onto_a_locked_name),
-        cmocka_unit_test(test_linked_leases_end_together),
-        cmocka_unit_test(test_rename_between_linked_leases_keeps_both_names),
-        cmocka_unit_test(test_linked_directory_lease_becomes_a_directory),
-        cmocka_unit_test(test_link_by_an_older_mount_locks_the_file),
-        cmocka_unit_test(test_waiters_stay_exclusive_after_a_level_upgrade),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,9 @@
 /* The lock table, as scripts: ranges, converting, several paths, deadlocks. */
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
-static void test_disjoint_ranges_do_not_conflict(void **state)
+TEST(test_disjoint_ranges_do_not_conflict)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X range=0-9", "ok #1 | granted a o1 X#1[0-9]"},
            {"@0 s1 acquire a by=o2 X range=10-19", "ok #2 | granted a o2 X#2[10-19]"},
@@ -19,9 +19,8 @@ static void test_disjoint_ranges_do_not_conflict(void **state)
 }
 
 /* A lock of the same owner is replaced in its range; unlocking splits. */
-static void test_posix_ranges_are_replaced_and_split(void **state)
+TEST(test_posix_ranges_are_replaced_and_split)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=p1 X range=0-99 kind=posix", "ok #1 | granted a p1 X#1[0-99]"},
            {"@0 s1 release a by=p1 range=40-49 kind=posix", "ok | ended a p1 X#1[40-49] released"},
@@ -46,9 +45,8 @@ static void test_posix_ranges_are_replaced_and_split(void **state)
 }
 
 /* An upgrade is a new grant, a downgrade keeps the token, and two concurrent upgrades deadlock. */
-static void test_only_an_upgrade_issues_a_new_token(void **state)
+TEST(test_only_an_upgrade_issues_a_new_token)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X ttl=500", "ok #1 d500 | granted a o1 X#1"},
            {"@1 s1 convert a by=o1 S", "ok #1 d500 | converted a o1 S#1"},
@@ -67,9 +65,8 @@ static void test_only_an_upgrade_issues_a_new_token(void **state)
            {"@10 s1 release a by=o1", "ok | ended a o1 S#3 released; refused a o1 X not_held"});
 }
 
-static void test_multi_path_acquire_is_all_or_none(void **state)
+TEST(test_multi_path_acquire_is_all_or_none)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire b by=o1 X", "ok #1 | granted b o1 X#1"},
            {"@1 s1 acquire a,b,c by=o2 X ttl=500", "conflict holder=o1"},
@@ -87,9 +84,8 @@ static void test_multi_path_acquire_is_all_or_none(void **state)
             "ok #6 d506 | ended a o2 X#2 released; granted a o2 X#6; granted d o2 X#7"});
 }
 
-static void test_wait_cycle_is_rejected(void **state)
+TEST(test_wait_cycle_is_rejected)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"}, {"@0 open ttl=9000", "ok s2 d9000"},
            {"@0 s1 acquire a by=p1 X kind=posix agent=1", "ok #1 | granted a p1 X#1"},
            {"@0 s2 acquire b by=p2 X kind=posix agent=1", "ok #2 | granted b p2 X#2"},
@@ -107,9 +103,8 @@ static void test_wait_cycle_is_rejected(void **state)
 
 /* The holder of a range can lock another range ahead of the waiters that it blocks directly or
  * indirectly.  fcntl(2) reports no deadlock in this case. */
-static void test_cycle_through_queue_order_is_not_a_deadlock(void **state)
+TEST(test_cycle_through_queue_order_is_not_a_deadlock)
 {
-    (void)state;
     SCRIPT(
         {"@0 open ttl=9000", "ok s1 d9000"},
         {"@0 s1 acquire a by=p1 X range=0-9 kind=posix agent=1", "ok #1 | granted a p1 X#1[0-9]"},
@@ -134,9 +129,8 @@ static void test_cycle_through_queue_order_is_not_a_deadlock(void **state)
 }
 
 /* A waiter without an agent still blocks the requests queued behind it. */
-static void test_cycle_includes_a_waiter_without_an_agent(void **state)
+TEST(test_cycle_includes_a_waiter_without_an_agent)
 {
-    (void)state;
     SCRIPT(
         {"@0 open ttl=9000", "ok s1 d9000"},
         {"@0 s1 acquire a by=p1 X range=0-9 kind=posix agent=1", "ok #1 | granted a p1 X#1[0-9]"},
@@ -149,9 +143,8 @@ static void test_cycle_includes_a_waiter_without_an_agent(void **state)
 }
 
 /* A grant is undone only if no later command has used it, even at the same timestamp. */
-static void test_conditional_release_spares_a_reused_grant(void **state)
+TEST(test_conditional_release_spares_a_reused_grant)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"}, {"@0 open ttl=9000", "ok s2 d9000"},
            {"@5 s1 acquire a by=o1 X ttl=50", "ok #1 d55 | granted a o1 X#1"},
            {"@6 s1 release a token=1 untouched", "ok | ended a o1 X#1 released"},
@@ -183,9 +176,8 @@ static void test_conditional_release_spares_a_reused_grant(void **state)
 }
 
 /* A delayed older request must not reduce the mode or deadline that the owner was granted. */
-static void test_no_less_never_weakens_a_hold(void **state)
+TEST(test_no_less_never_weakens_a_hold)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"}, {"@0 open ttl=9000", "ok s2 d9000"},
            {"@1 s1 acquire a by=o1 X ttl=90", "ok #1 d91 | granted a o1 X#1"},
            {"@2 s2 acquire a by=o1 X ttl=10 no_less", "ok #1 d91 | renewed a o1 X#1"},
@@ -226,9 +218,8 @@ static void test_no_less_never_weakens_a_hold(void **state)
            {"@14 s1 renew e by=o1 ttl=10 no_less", "ok #8 d93 | renewed e o1 K2#8"});
 }
 
-static void test_upgrade_applies_to_the_right_part_of_a_split_hold(void **state)
+TEST(test_upgrade_applies_to_the_right_part_of_a_split_hold)
 {
-    (void)state;
     SCRIPT(
         {"@0 open ttl=100000", "ok s1 d100000"},
         {"@0 s1 acquire a by=o1 S range=0-9", "ok #1 | granted a o1 S#1[0-9]"},
@@ -240,21 +231,4 @@ static void test_upgrade_applies_to_the_right_part_of_a_split_hold(void **state)
          "ok | ended a o2 S#2[7-9] released; converted a o1 X#3[7-9]; granted a o1 X#3[7-9] s1/4"},
         {"@2 s1 acquire a by=o3 S range=0-4", "ok #4 | granted a o3 S#4[0-4]"},
         {"@2 s1 acquire a by=o3 S range=7-9", "conflict holder=o1"});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_no_less_never_weakens_a_hold),
-        cmocka_unit_test(test_disjoint_ranges_do_not_conflict),
-        cmocka_unit_test(test_posix_ranges_are_replaced_and_split),
-        cmocka_unit_test(test_only_an_upgrade_issues_a_new_token),
-        cmocka_unit_test(test_multi_path_acquire_is_all_or_none),
-        cmocka_unit_test(test_wait_cycle_is_rejected),
-        cmocka_unit_test(test_cycle_through_queue_order_is_not_a_deadlock),
-        cmocka_unit_test(test_cycle_includes_a_waiter_without_an_agent),
-        cmocka_unit_test(test_conditional_release_spares_a_reused_grant),
-        cmocka_unit_test(test_upgrade_applies_to_the_right_part_of_a_split_hold),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

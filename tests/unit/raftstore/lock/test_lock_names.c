@@ -3,6 +3,7 @@
 
 #include "raftstore/lock/restore.h"
 #include "raftstore/lock/view.h"
+#include "tests/unit/support/test.h"
 
 #include <stdio.h>
 
@@ -68,9 +69,8 @@ static void assert_names(struct lock_table **t, const char *expected)
     assert_string_equal(text, expected);
 }
 
-static void test_waiter_passes_names_to_its_hold(void **state)
+TEST(test_waiter_passes_names_to_its_hold)
 {
-    (void)state;
     struct lock_table *t = table_at(LOCK_LEVEL_NAMES);
     struct lock_command waiting = command(LOCK_OP_ACQUIRE, "o2", NAMES("", "deploy"));
     waiting.wait_ms = LOCK_WAIT_FOREVER;
@@ -84,9 +84,8 @@ static void test_waiter_passes_names_to_its_hold(void **state)
 }
 
 /* Each of these commands reallocates or copies the hold. */
-static void test_names_survive_changes(void **state)
+TEST(test_names_survive_changes)
 {
-    (void)state;
     struct lock_table *t = table_at(LOCK_LEVEL_NAMES);
     struct lock_command note = command(LOCK_OP_NOTE, "o1", NAMES("", ""));
     struct lock_command rename = command(LOCK_OP_RENAME, "o1", NAMES("", ""));
@@ -101,11 +100,10 @@ static void test_names_survive_changes(void **state)
     lock_table_free(t);
 }
 
-static void test_names_need_their_feature_level_and_a_valid_length(void **state)
+TEST(test_names_need_their_feature_level_and_a_valid_length)
 {
     static const char longest[] = "0123456789abcdef0123456789abcdef";
     static const char too_long[] = "0123456789abcdef0123456789abcdef0";
-    (void)state;
     struct lock_table *t = table_at(LOCK_LEVEL_NAMES - 1);
     assert_int_equal(step(t, command(LOCK_OP_ACQUIRE, "o1", NAMES("alice", ""))), LOCK_INVALID);
     (void)step(t, (struct lock_command){.op = LOCK_OP_LEVEL, .level = LOCK_LEVEL_NAMES});
@@ -127,21 +125,9 @@ static uint64_t digest_with(struct lock_names holder, struct lock_names waiter)
     return digest;
 }
 
-static void test_digest_covers_names(void **state)
+TEST(test_digest_covers_names)
 {
-    (void)state;
     uint64_t digest = digest_with(NAMES("a", "b"), NAMES("c", "d"));
     assert_int_not_equal(digest, digest_with(NAMES("ab", ""), NAMES("c", "d")));
     assert_int_not_equal(digest, digest_with(NAMES("a", "b"), NAMES("c", "e")));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_waiter_passes_names_to_its_hold),
-        cmocka_unit_test(test_names_survive_changes),
-        cmocka_unit_test(test_names_need_their_feature_level_and_a_valid_length),
-        cmocka_unit_test(test_digest_covers_names),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,9 @@
 /* Overtaking in the lock table: a place in a queue never causes a deadlock. */
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
-static void test_queue_order_is_kept_while_holders_progress(void **state)
+TEST(test_queue_order_is_kept_while_holders_progress)
 {
-    (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"open ttl=900000 host=b", "ok s2 d900000"},
            {"s1 acquire f by=r1 S", "ok #1 | granted f r1 S#1"},
@@ -17,9 +17,8 @@ static void test_queue_order_is_kept_while_holders_progress(void **state)
 }
 
 /* A waiter yields to queued requests and to later ones until its blocker ends. */
-static void test_waiter_yields_to_nested_shared_requests(void **state)
+TEST(test_waiter_yields_to_nested_shared_requests)
 {
-    (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"open ttl=900000 host=b", "ok s2 d900000"},
            {"s1 acquire f by=outer S", "ok #1 | granted f outer S#1"},
@@ -35,9 +34,8 @@ static void test_waiter_yields_to_nested_shared_requests(void **state)
 
 /* After each time that it has yielded, a waiter keeps its place twice as long.  The second yield
  * lasts for at least 1.5 s. */
-static void test_patience_doubles(void **state)
+TEST(test_patience_doubles)
 {
-    (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"open ttl=900000 host=b", "ok s2 d900000"},
            {"s1 acquire f by=r1 S", "ok #1 | granted f r1 S#1"},
@@ -57,9 +55,8 @@ static void test_patience_doubles(void **state)
 }
 
 /* A waiter regains its place as soon as its blocker stops conflicting with it. */
-static void test_waiter_stops_yielding_when_its_blocker_shrinks(void **state)
+TEST(test_waiter_stops_yielding_when_its_blocker_shrinks)
 {
-    (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"s1 acquire f by=r1 S kind=posix range=0-9", "ok #1 | granted f r1 S#1[0-9]"},
            {"s1 acquire f by=r2 S kind=posix range=5-9", "ok #2 | granted f r2 S#2[5-9]"},
@@ -71,9 +68,8 @@ static void test_waiter_stops_yielding_when_its_blocker_shrinks(void **state)
 }
 
 /* Two jobs with a deadlock-free lock order complete although each tree has a waiter. */
-static void test_two_tree_waiters_cause_no_deadlock(void **state)
+TEST(test_two_tree_waiters_cause_no_deadlock)
 {
-    (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"open ttl=900000 host=b", "ok s2 d900000"},
            {"s1 acquire db/1 by=a1 X parents", "ok #1 | mkdir db; granted db/1 a1 X#1"},
@@ -86,9 +82,8 @@ static void test_two_tree_waiters_cause_no_deadlock(void **state)
 }
 
 /* A request that waits for several locks yields a free one to the job that blocks it. */
-static void test_multi_path_waiter_yields_a_free_lock(void **state)
+TEST(test_multi_path_waiter_yields_a_free_lock)
 {
-    (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"open ttl=900000 host=b", "ok s2 d900000"},
            {"s1 acquire a by=outer X", "ok #1 | granted a outer X#1"},
@@ -99,9 +94,8 @@ static void test_multi_path_waiter_yields_a_free_lock(void **state)
 }
 
 /* A waiter with a smaller limit yields a free slot to a job that already holds a slot. */
-static void test_semaphore_waiter_yields_a_free_slot(void **state)
+TEST(test_semaphore_waiter_yields_a_free_slot)
 {
-    (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"open ttl=900000 host=b", "ok s2 d900000"},
            {"s1 acquire f by=outer X limit=3", "ok #1 | granted f outer K3#1"},
@@ -112,9 +106,8 @@ static void test_semaphore_waiter_yields_a_free_slot(void **state)
 }
 
 /* The blocker may hold a file of the tree under a name outside it. */
-static void test_blocker_is_found_through_a_hard_link(void **state)
+TEST(test_blocker_is_found_through_a_hard_link)
 {
-    (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"open ttl=900000 host=b", "ok s2 d900000"},
            {"s1 write a make create in=1", "ok #1 | file a#1"}, {"s1 mkdir d", "ok | mkdir d"},
@@ -127,9 +120,8 @@ static void test_blocker_is_found_through_a_hard_link(void **state)
 }
 
 /* Only holds close a cycle: a queue position never causes EDEADLK. */
-static void test_queue_position_is_not_reported_as_deadlock(void **state)
+TEST(test_queue_position_is_not_reported_as_deadlock)
 {
-    (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"open ttl=900000 host=b", "ok s2 d900000"},
            {"s1 acquire a by=p1 X kind=posix agent=1", "ok #1 | granted a p1 X#1"},
@@ -144,9 +136,8 @@ static void test_queue_position_is_not_reported_as_deadlock(void **state)
 }
 
 /* An empty directory blocks no tree lock, but a lock directory does. */
-static void test_provisional_directory_does_not_block_a_tree_lock(void **state)
+TEST(test_provisional_directory_does_not_block_a_tree_lock)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=900000", "ok s1 d900000"},
            {"s1 acquire d/web by=shell X kind=directory ttl=9000 parents",
             "ok #1 d9000 | mkdir d; granted d/web shell X#1"},
@@ -161,9 +152,8 @@ static void test_provisional_directory_does_not_block_a_tree_lock(void **state)
 
 /* The whole life of the blocking hold counts, although the writer arrives near its end. A job of
  * 120 s raises the patience to 384 s, after which a nested request still gets through. */
-static void test_patience_covers_hold_age(void **state)
+TEST(test_patience_covers_hold_age)
 {
-    (void)state;
     SCRIPT({"@0 level level=7", "ok"}, {"open ttl=900000", "ok s1 d900000"},
            {"s1 acquire f by=r1 S", "ok #1 | granted f r1 S#1"},
            {"@117000 s1 acquire f by=w X wait=inf", "queued | queued f w X; wanted f r1 S#1"},
@@ -175,9 +165,8 @@ static void test_patience_covers_hold_age(void **state)
            {"@504500 tick", "ok | granted f inner S#3 s1/5; wanted f inner S#3"});
 }
 
-static void test_hold_age_is_ignored_at_level_6(void **state)
+TEST(test_hold_age_is_ignored_at_level_6)
 {
-    (void)state;
     SCRIPT({"@0 level level=6", "ok"}, {"open ttl=900000", "ok s1 d900000"},
            {"s1 acquire f by=r1 S", "ok #1 | granted f r1 S#1"},
            {"s1 acquire f by=w X wait=inf", "queued | queued f w X; wanted f r1 S#1"},
@@ -188,9 +177,8 @@ static void test_hold_age_is_ignored_at_level_6(void **state)
 }
 
 /* A hold of 11 days raises the patience only to 98,304 s. */
-static void test_patience_from_age_is_limited(void **state)
+TEST(test_patience_from_age_is_limited)
 {
-    (void)state;
     SCRIPT({"@0 level level=7", "ok"}, {"open ttl=2000000000", "ok s1 d2000000000"},
            {"s1 acquire f by=r1 S", "ok #1 | granted f r1 S#1"},
            {"s1 acquire f by=w X wait=inf", "queued | queued f w X; wanted f r1 S#1"},
@@ -201,9 +189,8 @@ static void test_patience_from_age_is_limited(void **state)
            {"@1098304500 s1 acquire f by=r3 S", "ok #3 | granted f r3 S#3; wanted f r3 S#3"});
 }
 
-static void test_tree_waiter_yields_to_oldest_hold(void **state)
+TEST(test_tree_waiter_yields_to_oldest_hold)
 {
-    (void)state;
     SCRIPT({"@0 level level=7", "ok"}, {"open ttl=900000", "ok s1 d900000"},
            {"s1 acquire b by=old X", "ok #1 | granted b old X#1"},
            {"@50000 s1 acquire a by=new X", "ok #2 | granted a new X#2"},
@@ -213,9 +200,8 @@ static void test_tree_waiter_yields_to_oldest_hold(void **state)
            {"@110000 s1 acquire b by=late X", "conflict"});
 }
 
-static void test_waiter_for_whole_pool_yields_to_oldest_hold(void **state)
+TEST(test_waiter_for_whole_pool_yields_to_oldest_hold)
 {
-    (void)state;
     SCRIPT({"@0 level level=7", "ok"}, {"open ttl=900000", "ok s1 d900000"},
            {"s1 acquire b by=old X", "ok #1 | granted b old X#1"},
            {"@50000 s1 acquire a by=new X", "ok #2 | granted a new X#2"},
@@ -226,9 +212,8 @@ static void test_waiter_for_whole_pool_yields_to_oldest_hold(void **state)
            {"@110000 s1 acquire b by=late X", "conflict"});
 }
 
-static void test_hold_on_hard_link_causes_one_yield(void **state)
+TEST(test_hold_on_hard_link_causes_one_yield)
 {
-    (void)state;
     SCRIPT({"@0 level level=7", "ok"}, {"open ttl=900000", "ok s1 d900000"},
            {"s1 write a make create in=1", "ok #1 | file a#1"}, {"s1 mkdir d", "ok | mkdir d"},
            {"s1 link a,d/b file in=1 into=2", "ok | file d/b#1"},
@@ -238,27 +223,4 @@ static void test_hold_on_hard_link_causes_one_yield(void **state)
            {"@50000 s1 acquire d/c by=first X", "ok #3 | granted d/c first X#3"},
            {"@60000 s1 release a by=outer", "ok | ended a outer X#2 released"},
            {"@60500 tick", "ok"}, {"@110000 s1 acquire d/e by=second X", "conflict"});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_queue_order_is_kept_while_holders_progress),
-        cmocka_unit_test(test_waiter_yields_to_nested_shared_requests),
-        cmocka_unit_test(test_patience_doubles),
-        cmocka_unit_test(test_waiter_stops_yielding_when_its_blocker_shrinks),
-        cmocka_unit_test(test_two_tree_waiters_cause_no_deadlock),
-        cmocka_unit_test(test_multi_path_waiter_yields_a_free_lock),
-        cmocka_unit_test(test_semaphore_waiter_yields_a_free_slot),
-        cmocka_unit_test(test_blocker_is_found_through_a_hard_link),
-        cmocka_unit_test(test_queue_position_is_not_reported_as_deadlock),
-        cmocka_unit_test(test_provisional_directory_does_not_block_a_tree_lock),
-        cmocka_unit_test(test_patience_covers_hold_age),
-        cmocka_unit_test(test_hold_age_is_ignored_at_level_6),
-        cmocka_unit_test(test_patience_from_age_is_limited),
-        cmocka_unit_test(test_tree_waiter_yields_to_oldest_hold),
-        cmocka_unit_test(test_waiter_for_whole_pool_yields_to_oldest_hold),
-        cmocka_unit_test(test_hold_on_hard_link_causes_one_yield),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

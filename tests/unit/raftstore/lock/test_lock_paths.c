@@ -1,10 +1,10 @@
 /* The lock table, as scripts: directories, links, renames, breaks. */
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
 /* An implicit directory is removed with its last entry. */
-static void test_directories_are_created_and_removed(void **state)
+TEST(test_directories_are_created_and_removed)
 {
-    (void)state;
     SCRIPT(
         {"@0 open ttl=9000", "ok s1 d9000"}, {"@0 s1 acquire d/a by=o1 X", "no_parent"},
         {"@0 s1 mkdir d perm=0755 uid=7", "ok | mkdir d"}, {"@0 s1 mkdir d", "exists"},
@@ -25,9 +25,8 @@ static void test_directories_are_created_and_removed(void **state)
 }
 
 /* Covers the dot-lock idiom and moving a lock to another name. */
-static void test_locks_can_be_linked_and_renamed(void **state)
+TEST(test_locks_can_be_linked_and_renamed)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire tmp by=o1 X ttl=50 kind=excl", "ok #1 d50 | granted tmp o1 X#1"},
            {"@1 s1 link tmp,lock by=o1", "ok #2 d51 | granted lock o1 X#2"},
@@ -44,9 +43,8 @@ static void test_locks_can_be_linked_and_renamed(void **state)
            {"@6 s1 rename lock4,lock4 by=o4", "exists"}, {"@50 tick", "ok"});
 }
 
-static void test_anywhere_flag_finds_a_hold_by_token(void **state)
+TEST(test_anywhere_flag_finds_a_hold_by_token)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X ttl=50", "ok #1 d50 | granted a o1 X#1"},
            {"@0 s1 rename a,b token=1", "ok #1 d50 | renamed a->b o1 X#1"},
@@ -64,9 +62,8 @@ static void test_anywhere_flag_finds_a_hold_by_token(void **state)
 }
 
 /* The conflicting holder is the one at the hold's current path, not at the path in the command. */
-static void test_conflict_is_reported_at_the_current_path(void **state)
+TEST(test_conflict_is_reported_at_the_current_path)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 S ttl=50", "ok #1 d50 | granted a o1 S#1"},
            {"@0 s1 rename a,b token=1", "ok #1 d50 | renamed a->b o1 S#1"},
@@ -78,9 +75,8 @@ static void test_conflict_is_reported_at_the_current_path(void **state)
            {"@3 s1 convert a token=1 X anywhere", "conflict holder=o2"});
 }
 
-static void test_break_removes_only_the_named_hold(void **state)
+TEST(test_break_removes_only_the_named_hold)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 S", "ok #1 | granted a o1 S#1"},
            {"@0 s1 acquire a by=o2 S", "ok #2 | granted a o2 S#2"},
@@ -92,16 +88,4 @@ static void test_break_removes_only_the_named_hold(void **state)
            {"@0 s1 note a by=o2 note=hello", "ok #2 | noted a o2 S#2"},
            {"@0 s1 note a by=o1 note=hello", "not_owner"},
            {"@0 s1 break a token=2", "ok | ended a o2 S#2 broken; granted a o3 X#3 s1/3"});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_directories_are_created_and_removed),
-        cmocka_unit_test(test_locks_can_be_linked_and_renamed),
-        cmocka_unit_test(test_anywhere_flag_finds_a_hold_by_token),
-        cmocka_unit_test(test_conflict_is_reported_at_the_current_path),
-        cmocka_unit_test(test_break_removes_only_the_named_hold),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* A pinned lease does not become a file, and a creator's lock can become a lease (feature level 9). */
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
 #define LEASE(level)                                                                               \
     {"@0 level level=" #level, "ok"}, {"open ttl=9000", "ok s1 d9000"},                            \
@@ -10,30 +11,26 @@
 #define LOCKED    "ok #2 | ended a o1 X#1 released; file a#1; granted a f1 S#2"
 #define REINSTATE "acquire a by=o2 X kind=excl ttl=100 in=1 pin held_by=f1"
 
-static void test_pinned_lease_refuses_a_lock_and_a_mode(void **state)
+TEST(test_pinned_lease_refuses_a_lock_and_a_mode)
 {
-    (void)state;
     SCRIPT(LEASE(9), {"s1 renew a token=1 pin", RENEWED}, {LOCK, "exists"},
            {"s1 write a token=1 perm=438 in=1 leave unpinned", "exists"});
 }
 
-static void test_renewal_by_another_session_pins_from_level_9(void **state)
+TEST(test_renewal_by_another_session_pins_from_level_9)
 {
-    (void)state;
     SCRIPT(LEASE(9), {"s2 renew a token=1", RENEWED}, {LOCK, "exists"});
     SCRIPT(LEASE(8), {"s2 renew a token=1", RENEWED}, {"level level=9", "ok"}, {LOCK, LOCKED});
 }
 
-static void test_touch_and_automatic_renewal_do_not_pin(void **state)
+TEST(test_touch_and_automatic_renewal_do_not_pin)
 {
-    (void)state;
     SCRIPT(LEASE(9), {"s1 renew a token=1", RENEWED}, {"s2 renew a token=1 same_time", RENEWED},
            {LOCK, LOCKED});
 }
 
-static void test_reinstated_lease_precedes_waiters_and_removes_its_file(void **state)
+TEST(test_reinstated_lease_precedes_waiters_and_removes_its_file)
 {
-    (void)state;
     SCRIPT(LEASE(9), {LOCK, LOCKED},
            {"s2 acquire a by=f2 X kind=flock wait=inf", "queued | queued a f2 X; wanted a f1 S#2"},
            {"s1 " REINSTATE,
@@ -42,9 +39,8 @@ static void test_reinstated_lease_precedes_waiters_and_removes_its_file(void **s
            {"see a", "lock f2 X#4"});
 }
 
-static void test_reinstatement_needs_the_only_hold_and_name(void **state)
+TEST(test_reinstatement_needs_the_only_hold_and_name)
 {
-    (void)state;
     SCRIPT(LEASE(9), {"s1 " REINSTATE, "not_held"}, {LOCK, LOCKED}, {"s2 " REINSTATE, "conflict"},
            {"s1 " REINSTATE " wait=5", "invalid"},
            {"s2 acquire a by=f2 S kind=flock", "ok #3 | granted a f2 S#3"},
@@ -52,23 +48,9 @@ static void test_reinstatement_needs_the_only_hold_and_name(void **state)
            {"s1 link a,b file in=1 into=1", "ok | file b#1"}, {"s1 " REINSTATE, "exists"});
 }
 
-static void test_shared_tree_lock_prevents_a_reinstatement(void **state)
+TEST(test_shared_tree_lock_prevents_a_reinstatement)
 {
-    (void)state;
     SCRIPT(LEASE(9), {LOCK, LOCKED},
            {"s2 acquire .holdfast by=t S", "ok #3 | granted .holdfast t S#3"},
            {"s1 " REINSTATE, "conflict"});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_pinned_lease_refuses_a_lock_and_a_mode),
-        cmocka_unit_test(test_renewal_by_another_session_pins_from_level_9),
-        cmocka_unit_test(test_touch_and_automatic_renewal_do_not_pin),
-        cmocka_unit_test(test_reinstated_lease_precedes_waiters_and_removes_its_file),
-        cmocka_unit_test(test_reinstatement_needs_the_only_hold_and_name),
-        cmocka_unit_test(test_shared_tree_lock_prevents_a_reinstatement),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

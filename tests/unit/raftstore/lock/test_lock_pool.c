@@ -1,10 +1,10 @@
 /* Pools in the lock table, and owner names that two users share. */
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
 /* Locks are tried in order, and a repeated request by an owner gets the same lock. */
-static void test_owner_gets_one_lock_of_a_pool(void **state)
+TEST(test_owner_gets_one_lock_of_a_pool)
 {
-    (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"open ttl=900000 host=b", "ok s2 d900000"},
            {"s1 acquire a,b,c by=o1 X ttl=900 any", "ok #1 d900 | granted a o1 X#1"},
@@ -16,9 +16,8 @@ static void test_owner_gets_one_lock_of_a_pool(void **state)
 }
 
 /* Two waiting requests of one owner get one lock when all become free at once. */
-static void test_queued_retry_gets_the_same_lock(void **state)
+TEST(test_queued_retry_gets_the_same_lock)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
         {"open ttl=900000 host=b", "ok s2 d900000"},
@@ -38,9 +37,8 @@ static void test_queued_retry_gets_the_same_lock(void **state)
 }
 
 /* A retry must not take a lock that the waiting first attempt is not queued on. */
-static void test_retry_with_an_extra_path_waits_for_the_same_lock(void **state)
+TEST(test_retry_with_an_extra_path_waits_for_the_same_lock)
 {
-    (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"s1 acquire a by=other X", "ok #1 | granted a other X#1"},
            {"s1 acquire a by=me X any wait=inf", "queued | queued a me X; wanted a other X#1"},
@@ -50,9 +48,8 @@ static void test_retry_with_an_extra_path_waits_for_the_same_lock(void **state)
 }
 
 /* A directory fails the request unless a free lock precedes it.  A repeated name is harmless. */
-static void test_pool_fails_on_a_directory_or_invalid_path(void **state)
+TEST(test_pool_fails_on_a_directory_or_invalid_path)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
         {"open ttl=900000 host=b", "ok s2 d900000"}, {"s1 mkdir d", "ok | mkdir d"},
@@ -67,17 +64,15 @@ static void test_pool_fails_on_a_directory_or_invalid_path(void **state)
 }
 
 /* Below level 5 the flag is refused instead of acquiring every lock. */
-static void test_pool_is_rejected_below_level_5(void **state)
+TEST(test_pool_is_rejected_below_level_5)
 {
-    (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"s1 acquire a,b by=o1 X any", "invalid"});
 }
 
 /* A second uid is refused on the lock, in a tree and in the queue. */
-static void test_same_owner_two_users(void **state)
+TEST(test_same_owner_two_users)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
         {"open ttl=900000 host=b", "ok s2 d900000"},
@@ -98,9 +93,8 @@ static void test_same_owner_two_users(void **state)
 }
 
 /* The result must not depend on which of the owner's holds comes first. */
-static void test_owner_with_holds_of_two_users(void **state)
+TEST(test_owner_with_holds_of_two_users)
 {
-    (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"s1 acquire a by=o S range=0-9 uid=1 pid=10", "ok #1 | granted a o S#1[0-9]"},
            {"s1 acquire a by=o S range=20-29 uid=2 pid=20 kind=posix",
@@ -109,9 +103,8 @@ static void test_owner_with_holds_of_two_users(void **state)
            {"s1 acquire a by=o X uid=2 pid=20", "not_owner"});
 }
 
-static void test_count_grants_all_or_none(void **state)
+TEST(test_count_grants_all_or_none)
 {
-    (void)state;
     SCRIPT({"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"s1 acquire b by=h X", "ok #1 | granted b h X#1"},
            {"s1 acquire a,b,c,d by=o1 X ttl=500 any count=2",
@@ -124,9 +117,8 @@ static void test_count_grants_all_or_none(void **state)
            {"s1 acquire a,b,c,d by=o1 X ttl=500 any count=2 seq=2", "session_ended again@0"});
 }
 
-static void test_count_includes_the_owners_holds(void **state)
+TEST(test_count_includes_the_owners_holds)
 {
-    (void)state;
     SCRIPT({"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"s1 acquire c by=o X ttl=900", "ok #1 d900 | granted c o X#1"},
            {"s1 acquire a,b,c by=o X ttl=500 any count=2",
@@ -138,9 +130,8 @@ static void test_count_includes_the_owners_holds(void **state)
            {"s1 acquire b,c by=o X any count=2", "exists index=1"});
 }
 
-static void test_count_waiter_keeps_later_requests_off_free_locks(void **state)
+TEST(test_count_waiter_keeps_later_requests_off_free_locks)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
         {"s1 acquire a,b,c by=o1 X any count=2",
@@ -153,9 +144,8 @@ static void test_count_waiter_keeps_later_requests_off_free_locks(void **state)
         {"s1 acquire a,b,c by=o2 X any count=2 wait=inf seq=2", "ok #4 again@0 tokens=0,3,4"});
 }
 
-static void test_count_takes_one_slot_of_each_semaphore(void **state)
+TEST(test_count_takes_one_slot_of_each_semaphore)
 {
-    (void)state;
     SCRIPT({"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"s1 acquire a,b,c by=o1 X limit=2 any count=2",
             "ok #2 tokens=1,2,0 | granted a o1 K2#1; granted b o1 K2#2"},
@@ -165,9 +155,8 @@ static void test_count_takes_one_slot_of_each_semaphore(void **state)
             "ok #6 tokens=5,0,6 | granted a o3 K2#5; granted c o3 K2#6"});
 }
 
-static void test_dead_count_waiter_holds_nothing_beyond_its_wait_lease(void **state)
+TEST(test_dead_count_waiter_holds_nothing_beyond_its_wait_lease)
 {
-    (void)state;
     SCRIPT({"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"s1 acquire a by=h X", "ok #1 | granted a h X#1"},
            {"s1 acquire a,b by=o X ttl=9000 any count=2 wait_id=w ticket=1 wait_ttl=400",
@@ -177,9 +166,8 @@ static void test_dead_count_waiter_holds_nothing_beyond_its_wait_lease(void **st
            {"@400 tick", "ok | ended a o X#2 expired; ended b o X#3 expired; s-ended s2"});
 }
 
-static void test_invalid_count_is_refused(void **state)
+TEST(test_invalid_count_is_refused)
 {
-    (void)state;
     SCRIPT({"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"s1 acquire a,b by=o X any count=3", "invalid"},
            {"s1 acquire a,b by=o X any count=1", "invalid"},
@@ -191,16 +179,14 @@ static void test_invalid_count_is_refused(void **state)
            {"s1 acquire a,b,d by=o X any count=2", "is_dir index=2"});
 }
 
-static void test_count_is_refused_below_level_8(void **state)
+TEST(test_count_is_refused_below_level_8)
 {
-    (void)state;
     SCRIPT({"@0 level level=7", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"s1 acquire a,b by=o X any count=2", "invalid"});
 }
 
-static void test_older_permanent_hold_does_not_starve_a_count_waiter(void **state)
+TEST(test_older_permanent_hold_does_not_starve_a_count_waiter)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
         {"s1 acquire a,b by=h X", "ok #1 | granted a h X#1; granted b h X#2"},
@@ -214,9 +200,8 @@ static void test_older_permanent_hold_does_not_starve_a_count_waiter(void **stat
                                 "b two X#4 s1/2; granted c two X#5 s1/2"});
 }
 
-static void test_newer_permanent_hold_does_not_starve_a_count_waiter(void **state)
+TEST(test_newer_permanent_hold_does_not_starve_a_count_waiter)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
         {"s1 acquire a,b by=h X", "ok #1 | granted a h X#1; granted b h X#2"},
@@ -230,9 +215,8 @@ static void test_newer_permanent_hold_does_not_starve_a_count_waiter(void **stat
                                 "a two X#4 s1/2; granted c two X#5 s1/2"});
 }
 
-static void test_permanent_slots_do_not_starve_a_count_waiter(void **state)
+TEST(test_permanent_slots_do_not_starve_a_count_waiter)
 {
-    (void)state;
     SCRIPT({"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
            {"s1 acquire a,b by=h X limit=2", "ok #1 | granted a h K2#1; granted b h K2#2"},
            {"s1 acquire a by=o1 X limit=2", "ok #3 | granted a o1 K2#3"},
@@ -245,28 +229,4 @@ static void test_permanent_slots_do_not_starve_a_count_waiter(void **state)
            {"s1 acquire b by=o3 X limit=2", "ok #5 | granted b o3 K2#5; wanted b o3 K2#5"},
            {"s1 release a by=o1", "ok | ended a o1 K2#3 released"},
            {"s1 acquire a by=o4 X limit=2", "conflict"});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_owner_gets_one_lock_of_a_pool),
-        cmocka_unit_test(test_queued_retry_gets_the_same_lock),
-        cmocka_unit_test(test_pool_fails_on_a_directory_or_invalid_path),
-        cmocka_unit_test(test_pool_is_rejected_below_level_5),
-        cmocka_unit_test(test_same_owner_two_users),
-        cmocka_unit_test(test_owner_with_holds_of_two_users),
-        cmocka_unit_test(test_retry_with_an_extra_path_waits_for_the_same_lock),
-        cmocka_unit_test(test_count_grants_all_or_none),
-        cmocka_unit_test(test_count_includes_the_owners_holds),
-        cmocka_unit_test(test_count_waiter_keeps_later_requests_off_free_locks),
-        cmocka_unit_test(test_count_takes_one_slot_of_each_semaphore),
-        cmocka_unit_test(test_dead_count_waiter_holds_nothing_beyond_its_wait_lease),
-        cmocka_unit_test(test_invalid_count_is_refused),
-        cmocka_unit_test(test_count_is_refused_below_level_8),
-        cmocka_unit_test(test_older_permanent_hold_does_not_starve_a_count_waiter),
-        cmocka_unit_test(test_newer_permanent_hold_does_not_starve_a_count_waiter),
-        cmocka_unit_test(test_permanent_slots_do_not_starve_a_count_waiter),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

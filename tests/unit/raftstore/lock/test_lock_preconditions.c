@@ -1,14 +1,14 @@
 /* The lock table checks a command's preconditions in the step that applies it (feature level 7). */
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
 /* Two sessions and the empty file "a", which has id 1.  These are log entries 1 to 4. */
 #define SETUP                                                                                      \
     {"@0 level level=7", "ok"}, {"open ttl=9000", "ok s1 d9000"},                                  \
         {"open ttl=9000", "ok s2 d9000"}, {"s1 write a make create in=1", "ok #1 | file a#1"}
 
-static void test_write_needs_its_lock(void **state)
+TEST(test_write_needs_its_lock)
 {
-    (void)state;
     SCRIPT(SETUP, {"s1 acquire a by=o1 kind=flock X in=1 fd=1", "ok #2 | granted a o1 X#2"},
            {"s1 write a text=one in=1 fd=1 held_by=o1", "ok #1 | file a#1"},
            {"s1 release a by=o1 in=1 fd=1", "ok | ended a o1 X#2 released"},
@@ -17,27 +17,24 @@ static void test_write_needs_its_lock(void **state)
            {"see a", "lock o2 X#3 file#1 0:0 0644 'one' times=0,0"});
 }
 
-static void test_lock_covers_writes_through_every_name(void **state)
+TEST(test_lock_covers_writes_through_every_name)
 {
-    (void)state;
     SCRIPT(SETUP, {"s1 link a,b file in=1 into=1", "ok | file b#1"},
            {"s1 acquire a by=o1 kind=flock X in=1 fd=1", "ok #2 | granted a o1 X#2"},
            {"s1 write b text=one in=1 held_by=o1", "ok #1 | file b#1"},
            {"s1 write b text=two in=1 held_by=o2", "not_held"});
 }
 
-static void test_write_needs_its_lease(void **state)
+TEST(test_write_needs_its_lease)
 {
-    (void)state;
     SCRIPT(
         SETUP, {"s1 acquire a by=o1 X ttl=100", "ok #2 d100 | granted a o1 X#2"},
         {"s1 write a text=one in=1 fd=1 held_token=2", "ok #1 | file a#1"},
         {"@100 s1 write a text=two in=1 fd=1 held_token=2", "not_held | ended a o1 X#2 expired"});
 }
 
-static void test_command_does_not_overtake_a_change(void **state)
+TEST(test_command_does_not_overtake_a_change)
 {
-    (void)state;
     SCRIPT(SETUP, {"s1 acquire a by=o1 kind=flock X in=1 fd=1", "ok #2 | granted a o1 X#2"},
            {"s1 release a by=o1 in=1 fd=1 seq=4 after=3", "early"},
            {"s1 write a text=one in=1 fd=1 held_by=o1 seq=3", "ok #1 | file a#1"},
@@ -45,17 +42,15 @@ static void test_command_does_not_overtake_a_change(void **state)
            {"s1 write a text=two in=1 fd=1 seq=5 after=3 ack=4", "ok #1 | file a#1"});
 }
 
-static void test_revoked_change_never_runs(void **state)
+TEST(test_revoked_change_never_runs)
 {
-    (void)state;
     SCRIPT(SETUP, {"s1 cancel seq=2", "not_found"},
            {"s1 write a text=late in=1 fd=1 seq=2", "not_found again@0"},
            {"see a", "lock file#1 0:0 0644 '' times=0,0"});
 }
 
-static void test_break_stops_changes_in_progress(void **state)
+TEST(test_break_stops_changes_in_progress)
 {
-    (void)state;
     SCRIPT(SETUP, {"s1 acquire l by=o1 kind=flock X", "ok #2 | granted l o1 X#2"},
            {"s2 break l token=2", "ok | ended l o1 X#2 broken"}, /* Log entry 6. */
            {"s1 write a text=one in=1 fd=1 known=5", "broken"},
@@ -63,9 +58,8 @@ static void test_break_stops_changes_in_progress(void **state)
            {"s1 write a text=new in=1 fd=1 known=6", "ok #1 | file a#1"});
 }
 
-static void test_break_stops_only_changes_that_list_the_lock(void **state)
+TEST(test_break_stops_only_changes_that_list_the_lock)
 {
-    (void)state;
     SCRIPT(SETUP, {"level level=8", "ok"},
            {"s1 acquire l by=o1 kind=flock X", "ok #2 | granted l o1 X#2"},
            {"s1 acquire m by=o2 kind=posix X range=0-4", "ok #3 | granted m o2 X#3[0-4]"},
@@ -79,9 +73,8 @@ static void test_break_stops_only_changes_that_list_the_lock(void **state)
            {"s1 write a text=x in=1 fd=1 fence=malformed", "invalid"});
 }
 
-static void test_remove_spares_a_file_that_replaced_its_target(void **state)
+TEST(test_remove_spares_a_file_that_replaced_its_target)
 {
-    (void)state;
     SCRIPT(SETUP, {"s2 remove a in=1 entry=1", "ok | removed a#1"},
            {"s2 write a make create in=1", "ok #2 | file a#2"},
            {"s1 remove a in=1 entry=1", "not_found"},
@@ -89,9 +82,8 @@ static void test_remove_spares_a_file_that_replaced_its_target(void **state)
            {"s1 rename a,b file in=1 into=1 entry=1", "not_found"}, {"ls /", " a"});
 }
 
-static void test_rename_replaces_only_the_checked_entry(void **state)
+TEST(test_rename_replaces_only_the_checked_entry)
 {
-    (void)state;
     SCRIPT(SETUP, {"s2 write b make create in=1", "ok #2 | file b#2"},
            {"s1 rename a,b file replace in=1 into=1 entry2=9", "not_held"},
            {"s1 rename a,b file replace in=1 into=1 entry2=2",
@@ -99,9 +91,8 @@ static void test_rename_replaces_only_the_checked_entry(void **state)
            {"ls /", " b"});
 }
 
-static void test_rename_replaces_an_unchecked_entry_of_its_user_from_level_8(void **state)
+TEST(test_rename_replaces_an_unchecked_entry_of_its_user_from_level_8)
 {
-    (void)state;
     SCRIPT(SETUP, {"s2 write b make create in=1 uid=5", "ok #2 | file b#2"},
            {"s1 rename a,b file replace in=1 into=1 entry2=9 as=5", "not_held"},
            {"level level=8", "ok"}, {"s1 rename a,b file replace in=1 into=1 entry2=9", "not_held"},
@@ -110,18 +101,16 @@ static void test_rename_replaces_an_unchecked_entry_of_its_user_from_level_8(voi
             "ok | removed b#2; removed a#1; file b#1"});
 }
 
-static void test_remove_spares_a_locked_file(void **state)
+TEST(test_remove_spares_a_locked_file)
 {
-    (void)state;
     SCRIPT(SETUP, {"s2 acquire a by=o2 kind=flock S in=1 fd=1", "ok #2 | granted a o2 S#2"},
            {"s1 remove a in=1 unlocked", "not_owner"},
            {"s2 release a by=o2 in=1 fd=1", "ok | ended a o2 S#2 released"},
            {"s1 remove a in=1 unlocked", "ok | removed a#1"});
 }
 
-static void test_holder_removes_and_unlocks_in_one_step(void **state)
+TEST(test_holder_removes_and_unlocks_in_one_step)
 {
-    (void)state;
     SCRIPT(SETUP, {"s1 acquire a by=o1 kind=flock X", "ok #2 | granted a o1 X#2"},
            {"s2 acquire a by=o2 kind=flock X wait=inf", "queued | queued a o2 X; wanted a o1 X#2"},
            {"s1 remove a in=1 unlock held_by=o1",
@@ -130,9 +119,8 @@ static void test_holder_removes_and_unlocks_in_one_step(void **state)
            {"s1 remove a in=1 unlock held_by=o1", "not_held"});
 }
 
-static void test_waiters_of_all_names_are_served_in_order(void **state)
+TEST(test_waiters_of_all_names_are_served_in_order)
 {
-    (void)state;
     SCRIPT({"@0 level level=7", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"open ttl=9000", "ok s2 d9000"},
            {"s1 acquire a by=o1 X kind=excl ttl=100 make in=1", "ok #1 d100 | granted a o1 X#1"},
@@ -145,16 +133,14 @@ static void test_waiters_of_all_names_are_served_in_order(void **state)
            {"s2 release a by=o2", "ok | ended a o2 X#3 released; granted a o3 X#4 s2/2"});
 }
 
-static void test_link_to_the_name_that_its_file_was_renamed_to_fails_with_exists(void **state)
+TEST(test_link_to_the_name_that_its_file_was_renamed_to_fails_with_exists)
 {
-    (void)state;
     /* The caller last saw the file as "b", and has looked up "a" before the file got that name. */
     SCRIPT(SETUP, {"s1 link b,a file in=1 into=1 fd=1", "exists"});
 }
 
-static void test_renewal_sets_the_time_of_the_file(void **state)
+TEST(test_renewal_sets_the_time_of_the_file)
 {
-    (void)state;
     SCRIPT({"@0 level level=7", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"s1 acquire a by=o1 X kind=excl ttl=100 make in=1", "ok #1 d100 | granted a o1 X#1"},
            {"s1 write a text=one token=1 in=1", "ok #1 | file a#1"},
@@ -162,9 +148,8 @@ static void test_renewal_sets_the_time_of_the_file(void **state)
            {"see a", "lock o1 X#1 file#1 0:0 0000 'one' times=0,10,m7 with#1"});
 }
 
-static void test_delayed_request_does_not_draw_its_owner_to_a_vacated_name(void **state)
+TEST(test_delayed_request_does_not_draw_its_owner_to_a_vacated_name)
 {
-    (void)state;
     SCRIPT(SETUP, {"s1 acquire a by=o1 kind=flock S in=1 fd=1", "ok #2 | granted a o1 S#2"},
            {"s1 rename a,b file in=1 into=1", "ok | removed a#1; renamed a->b o1 S#2^3; file b#1"},
            {"s2 acquire b by=o2 kind=flock S in=1 fd=1", "ok #4 | granted b o2 S#4"},
@@ -172,18 +157,16 @@ static void test_delayed_request_does_not_draw_its_owner_to_a_vacated_name(void 
            {"s1 acquire a by=o1 kind=flock X in=1 fd=1", "conflict holder=o2"});
 }
 
-static void test_retried_create_does_not_report_a_later_lease(void **state)
+TEST(test_retried_create_does_not_report_a_later_lease)
 {
-    (void)state;
     SCRIPT(SETUP, {"s2 acquire l by=o2 X kind=excl ttl=100 seq=1", "ok #2 d100 | granted l o2 X#2"},
            {"s2 release l token=2 seq=2", "ok | ended l o2 X#2 released"},
            {"s2 acquire l by=o2 X kind=excl ttl=100 seq=3", "ok #3 d100 | granted l o2 X#3"},
            {"s2 acquire l by=o2 X kind=excl ttl=100 seq=1", "session_ended again@0"});
 }
 
-static void test_retried_flock_survives_an_upgrade_but_not_a_release(void **state)
+TEST(test_retried_flock_survives_an_upgrade_but_not_a_release)
 {
-    (void)state;
     SCRIPT(SETUP, {"s2 acquire a by=o2 S kind=flock seq=1", "ok #2 | granted a o2 S#2"},
            {"s2 acquire a by=o2 X kind=flock seq=2", "ok #3 | converted a o2 X#3"},
            {"s2 acquire a by=o2 S kind=flock seq=1", "ok #2 again@0"},
@@ -192,18 +175,16 @@ static void test_retried_flock_survives_an_upgrade_but_not_a_release(void **stat
            {"s2 acquire a by=o2 S kind=flock seq=1", "session_ended again@0"});
 }
 
-static void test_retried_acquire_does_not_report_a_later_session_hold(void **state)
+TEST(test_retried_acquire_does_not_report_a_later_session_hold)
 {
-    (void)state;
     SCRIPT(SETUP, {"s2 acquire l by=o2 X seq=1", "ok #2 | granted l o2 X#2"},
            {"s2 release l by=o2 seq=2", "ok | ended l o2 X#2 released"},
            {"s2 acquire l by=o2 X seq=3", "ok #3 | granted l o2 X#3"},
            {"s2 acquire l by=o2 X seq=1", "session_ended again@0"});
 }
 
-static void test_retried_lease_survives_an_upgrade_but_not_a_release(void **state)
+TEST(test_retried_lease_survives_an_upgrade_but_not_a_release)
 {
-    (void)state;
     SCRIPT(SETUP, {"s2 acquire l by=o2 S ttl=900 seq=1", "ok #2 d900 | granted l o2 S#2"},
            {"s2 acquire l by=o2 X ttl=900 seq=2", "ok #3 d900 | converted l o2 X#3"},
            {"s2 acquire l by=o2 S ttl=900 seq=1", "ok #2 d900 again@0"},
@@ -212,9 +193,8 @@ static void test_retried_lease_survives_an_upgrade_but_not_a_release(void **stat
            {"s2 acquire l by=o2 S ttl=900 seq=1", "session_ended again@0"});
 }
 
-static void test_retry_does_not_report_a_deadline_beyond_the_later_lease(void **state)
+TEST(test_retry_does_not_report_a_deadline_beyond_the_later_lease)
 {
-    (void)state;
     SCRIPT(SETUP, {"s2 acquire l by=o2 S ttl=900 seq=1", "ok #2 d900 | granted l o2 S#2"},
            {"s2 release l by=o2 seq=2", "ok | ended l o2 S#2 released"},
            {"s2 acquire l by=o2 S ttl=100 seq=3", "ok #3 d100 | granted l o2 S#3"},
@@ -222,18 +202,16 @@ static void test_retry_does_not_report_a_deadline_beyond_the_later_lease(void **
            {"s2 acquire l by=o2 S ttl=900 seq=1", "session_ended again@0"});
 }
 
-static void test_write_to_a_renamed_lease_spares_the_file_that_it_left(void **state)
+TEST(test_write_to_a_renamed_lease_spares_the_file_that_it_left)
 {
-    (void)state;
     SCRIPT(SETUP, {"s1 acquire l by=api X ttl=100", "ok #2 d100 | granted l api X#2"},
            {"s1 write l token=2 text=old", "ok #2 | file l#2"},
            {"s1 rename l,m token=2", "ok #2 d100 | renamed l->m api X#2^3"},
            {"s2 write m text=new in=1 fd=2 or_name", "conflict"});
 }
 
-static void test_credentials_are_checked_against_the_file(void **state)
+TEST(test_credentials_are_checked_against_the_file)
 {
-    (void)state;
     SCRIPT(SETUP, {"s1 write a uid=7 gid=8 perm=0040", "ok #1 | file a#1"},
            {"s1 write a text=x as=7 needs=2", "ok #1 | file a#1"},
            {"s1 write a text=x as=8 needs=2", "not_owner"},
@@ -244,42 +222,10 @@ static void test_credentials_are_checked_against_the_file(void **state)
            {"s1 acquire a by=o1 X as=8 needs=1", "ok #2 | granted a o1 X#2"});
 }
 
-static void test_hold_without_a_file_restricts_writers_but_not_lockers(void **state)
+TEST(test_hold_without_a_file_restricts_writers_but_not_lockers)
 {
-    (void)state;
     SCRIPT(SETUP, {"s1 acquire b by=o1 kind=flock S uid=7 perm=0600", "ok #2 | granted b o1 S#2"},
            {"s2 write b make text=x as=8 needs=2", "not_owner"},
            {"s2 acquire b by=o2 kind=flock S as=8 needs=1", "ok #3 | granted b o2 S#3"},
            {"s2 write b make text=x as=8 needs=2 held_by=o2", "ok #4 | file b#4"});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_write_needs_its_lock),
-        cmocka_unit_test(test_lock_covers_writes_through_every_name),
-        cmocka_unit_test(test_write_needs_its_lease),
-        cmocka_unit_test(test_credentials_are_checked_against_the_file),
-        cmocka_unit_test(test_hold_without_a_file_restricts_writers_but_not_lockers),
-        cmocka_unit_test(test_command_does_not_overtake_a_change),
-        cmocka_unit_test(test_revoked_change_never_runs),
-        cmocka_unit_test(test_break_stops_changes_in_progress),
-        cmocka_unit_test(test_break_stops_only_changes_that_list_the_lock),
-        cmocka_unit_test(test_remove_spares_a_file_that_replaced_its_target),
-        cmocka_unit_test(test_rename_replaces_only_the_checked_entry),
-        cmocka_unit_test(test_rename_replaces_an_unchecked_entry_of_its_user_from_level_8),
-        cmocka_unit_test(test_remove_spares_a_locked_file),
-        cmocka_unit_test(test_holder_removes_and_unlocks_in_one_step),
-        cmocka_unit_test(test_waiters_of_all_names_are_served_in_order),
-        cmocka_unit_test(test_link_to_the_name_that_its_file_was_renamed_to_fails_with_exists),
-        cmocka_unit_test(test_renewal_sets_the_time_of_the_file),
-        cmocka_unit_test(test_write_to_a_renamed_lease_spares_the_file_that_it_left),
-        cmocka_unit_test(test_retried_flock_survives_an_upgrade_but_not_a_release),
-        cmocka_unit_test(test_retried_create_does_not_report_a_later_lease),
-        cmocka_unit_test(test_retried_acquire_does_not_report_a_later_session_hold),
-        cmocka_unit_test(test_retried_lease_survives_an_upgrade_but_not_a_release),
-        cmocka_unit_test(test_retry_does_not_report_a_deadline_beyond_the_later_lease),
-        cmocka_unit_test(test_delayed_request_does_not_draw_its_owner_to_a_vacated_name),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,7 @@
 #include "tests/unit/raftstore/lock/lock_script.h"
 
 #include "raftstore/lock/view.h"
+#include "tests/unit/support/test.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -38,9 +39,8 @@ static struct lock_table *table_with_session(void)
 }
 
 /* One user cannot fill the session of a mount, and waiters count. */
-static void test_session_holds_are_limited_per_user(void **state)
+TEST(test_session_holds_are_limited_per_user)
 {
-    (void)state;
     SCRIPT({"@0 level level=5 holds=8 persession=2 waiters=99 sessions=9 dirs=4 files=4 bytes=8",
             "ok"},
            {"open ttl=900000 host=a", "ok s1 d900000"}, {"open ttl=900000 host=b", "ok s2 d900000"},
@@ -53,9 +53,8 @@ static void test_session_holds_are_limited_per_user(void **state)
 }
 
 /* Each subject of a gateway has its own quota, which outlives the session. */
-static void test_each_subject_has_its_own_quota(void **state)
+TEST(test_each_subject_has_its_own_quota)
 {
-    (void)state;
     SCRIPT({"@0 level level=5 holds=8 persession=2 waiters=99 sessions=9 dirs=4 files=4 bytes=8",
             "ok"},
            {"open ttl=900000 host=a", "ok s1 d900000"}, {"open ttl=900000 host=b", "ok s2 d900000"},
@@ -68,9 +67,8 @@ static void test_each_subject_has_its_own_quota(void **state)
 }
 
 /* A full quota leaves other users alone, and leaves a reserve for held locks. */
-static void test_file_quota_applies_per_user(void **state)
+TEST(test_file_quota_applies_per_user)
 {
-    (void)state;
     SCRIPT({"@0 level level=5 holds=8 persession=2 waiters=99 sessions=9 dirs=4 files=4 bytes=8",
             "ok"},
            {"open ttl=900000 host=a", "ok s1 d900000"}, {"open ttl=900000 host=b", "ok s2 d900000"},
@@ -89,9 +87,8 @@ static void test_file_quota_applies_per_user(void **state)
 }
 
 /* Implicit directories count, and those of a lock may use the reserve. */
-static void test_directory_quota_counts_implicit_directories(void **state)
+TEST(test_directory_quota_counts_implicit_directories)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=5 holds=8 persession=2 waiters=99 sessions=9 dirs=4 files=4 bytes=8",
          "ok"},
@@ -105,9 +102,8 @@ static void test_directory_quota_counts_implicit_directories(void **state)
 }
 
 /* The totals hold against many users, and the largest consumers are reported. */
-static void test_total_limits_apply_across_users(void **state)
+TEST(test_total_limits_apply_across_users)
 {
-    (void)state;
     struct lock_table *t = table_with_session();
     const uint64_t quota = lock_limits_default().directories_max;
     struct lock_command c = {.op = LOCK_OP_MKDIR};
@@ -136,9 +132,8 @@ static void test_total_limits_apply_across_users(void **state)
 }
 
 /* A burst expires over several entries, but a command never meets an overdue lease. */
-static void test_expiry_burst_is_spread_over_several_entries(void **state)
+TEST(test_expiry_burst_is_spread_over_several_entries)
 {
-    (void)state;
     struct lock_table *t = table_with_session();
     const uint64_t n = 4 * LOCK_EXPIRIES_MAX;
     struct lock_command c = {.op = LOCK_OP_ACQUIRE,
@@ -166,9 +161,8 @@ static void test_expiry_burst_is_spread_over_several_entries(void **state)
 
 #define SESSION_LIMITS "holds=8 persession=8 waiters=9 dirs=4 sessions=4 usersessions=1"
 
-static void test_only_system_accounts_use_the_reserve_of_sessions(void **state)
+TEST(test_only_system_accounts_use_the_reserve_of_sessions)
 {
-    (void)state;
     SCRIPT({"@0 level level=7 " SESSION_LIMITS, "ok"}, {"open ttl=900 host=a uid=7", "ok s1 d900"},
            {"open ttl=900 host=a uid=7", "limit usersessions=1 user=a:7"},
            {"open ttl=900 host=b uid=7", "ok s2 d900"},
@@ -180,9 +174,8 @@ static void test_only_system_accounts_use_the_reserve_of_sessions(void **state)
            {"open ttl=900 host=b uid=0 pid=0", "limit"});
 }
 
-static void test_expired_session_resumes_only_within_the_quota(void **state)
+TEST(test_expired_session_resumes_only_within_the_quota)
 {
-    (void)state;
     SCRIPT({"@0 level level=7 " SESSION_LIMITS, "ok"}, {"open ttl=100 host=a uid=7", "ok s1 d100"},
            {"s1 acquire a by=o X uid=8", "ok #1 | granted a o X#1"},
            {"@100 tick", "ok | lapsed s1"}, {"s1 keepalive", "ok d200 | resumed s1"},
@@ -190,9 +183,8 @@ static void test_expired_session_resumes_only_within_the_quota(void **state)
            {"s1 keepalive", "no_session | ended a o X#1 session_ended; s-ended s1"});
 }
 
-static void test_sessions_have_no_quota_below_level_7(void **state)
+TEST(test_sessions_have_no_quota_below_level_7)
 {
-    (void)state;
     SCRIPT({"@0 level level=6 " SESSION_LIMITS, "ok"}, {"open ttl=900 host=a uid=7", "ok s1 d900"},
            {"open ttl=900 host=a uid=7", "ok s2 d900"}, {"s1 break target=2", "invalid"},
            {"level level=7 " SESSION_LIMITS, "ok"}, {"open ttl=900 host=a uid=7", "ok s3 d900"},
@@ -200,9 +192,8 @@ static void test_sessions_have_no_quota_below_level_7(void **state)
            {"open ttl=900 host=a uid=7", "limit usersessions=1 user=a:7"});
 }
 
-static void test_breaking_a_session_frees_its_locks_but_not_its_leases(void **state)
+TEST(test_breaking_a_session_frees_its_locks_but_not_its_leases)
 {
-    (void)state;
     SCRIPT({"@0 level level=7 " SESSION_LIMITS, "ok"}, {"open ttl=900 host=a uid=7", "ok s1 d900"},
            {"open ttl=900 host=b", "ok s2 d900"},
            {"s1 acquire a by=o X", "ok #1 | granted a o X#1"},
@@ -211,21 +202,4 @@ static void test_breaking_a_session_frees_its_locks_but_not_its_leases(void **st
            {"s2 break target=2", "invalid"},
            {"s2 break target=1", "ok | ended a o X#1 broken; s-ended s1; granted a p X#3 s2/1"},
            {"s2 break target=1", "not_found"}, {"open ttl=900 host=a uid=7", "ok s3 d900"});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_session_holds_are_limited_per_user),
-        cmocka_unit_test(test_each_subject_has_its_own_quota),
-        cmocka_unit_test(test_file_quota_applies_per_user),
-        cmocka_unit_test(test_directory_quota_counts_implicit_directories),
-        cmocka_unit_test(test_total_limits_apply_across_users),
-        cmocka_unit_test(test_expiry_burst_is_spread_over_several_entries),
-        cmocka_unit_test(test_only_system_accounts_use_the_reserve_of_sessions),
-        cmocka_unit_test(test_expired_session_resumes_only_within_the_quota),
-        cmocka_unit_test(test_sessions_have_no_quota_below_level_7),
-        cmocka_unit_test(test_breaking_a_session_frees_its_locks_but_not_its_leases),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

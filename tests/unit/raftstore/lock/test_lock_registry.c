@@ -3,6 +3,7 @@
 
 #include "raftstore/lock/restore.h"
 #include "raftstore/lock/view.h"
+#include "tests/unit/support/test.h"
 
 #include <stdio.h>
 
@@ -62,9 +63,8 @@ static int check_snapshot(void **state)
     return 0;
 }
 
-static void no_action_revives_a_revoked_key(void **state)
+TEST(no_action_revives_a_revoked_key, create_table, check_snapshot)
 {
-    (void)state;
     succeed(REGISTRY_JOIN, "mount/a", "old", 0);
     succeed(REGISTRY_REVOKE, "mount/a", "", 0);
     for (unsigned action = REGISTRY_IMPORT; action <= REGISTRY_REMOVE_NODE; action++) {
@@ -73,9 +73,8 @@ static void no_action_revives_a_revoked_key(void **state)
     }
 }
 
-static void revoked_name_admits_only_a_newly_issued_key(void **state)
+TEST(revoked_name_admits_only_a_newly_issued_key, create_table, check_snapshot)
 {
-    (void)state;
     succeed(REGISTRY_REVOKE, "mount/a", "", 0);
     succeed(REGISTRY_IMPORT, "mount/a", "offline", 0);
     succeed(REGISTRY_JOIN, "mount/a", "new", 0);
@@ -84,9 +83,8 @@ static void revoked_name_admits_only_a_newly_issued_key(void **state)
     assert_int_equal(state_of("mount/ab", "new"), REGISTRY_UNKNOWN);
 }
 
-static void join_refuses_a_taken_name_and_issue_supersedes_it(void **state)
+TEST(join_refuses_a_taken_name_and_issue_supersedes_it, create_table, check_snapshot)
 {
-    (void)state;
     succeed(REGISTRY_JOIN, "mount/a", "first", 0);
     succeed(REGISTRY_JOIN, "mount/a", "first", 0);
     assert_int_equal(apply(REGISTRY_JOIN, "mount/a", "second", 0), LOCK_EXISTS);
@@ -96,9 +94,8 @@ static void join_refuses_a_taken_name_and_issue_supersedes_it(void **state)
     assert_int_equal(state_of("mount/a", "first"), REGISTRY_UNKNOWN);
 }
 
-static void removal_excludes_the_administrators_of_that_host(void **state)
+TEST(removal_excludes_the_administrators_of_that_host, create_table, check_snapshot)
 {
-    (void)state;
     succeed(REGISTRY_IMPORT, "client/root@a", "k", 0);
     succeed(REGISTRY_IMPORT, "client/root@a", "k", 1);
     succeed(REGISTRY_ISSUE, "client/ann", "k", 2);
@@ -110,9 +107,8 @@ static void removal_excludes_the_administrators_of_that_host(void **state)
     assert_int_equal(apply(REGISTRY_JOIN, "node/1", "new", 1), LOCK_EXISTS);
 }
 
-static void import_binds_only_a_member_that_predates_the_registry(void **state)
+TEST(import_binds_only_a_member_that_predates_the_registry, create_table, check_snapshot)
 {
-    (void)state;
     succeed(REGISTRY_IMPORT, "node/1", "first", 1);
     succeed(REGISTRY_IMPORT, "node/1", "second", 1);
     succeed(REGISTRY_ADD_NODE, "node/2", "", 2);
@@ -122,9 +118,8 @@ static void import_binds_only_a_member_that_predates_the_registry(void **state)
     assert_int_equal(state_of("node/2", "k"), REGISTRY_EXCLUDED);
 }
 
-static void restore_unbinds_members_and_keeps_the_other_records(void **state)
+TEST(restore_unbinds_members_and_keeps_the_other_records, create_table, check_snapshot)
 {
-    (void)state;
     succeed(REGISTRY_JOIN, "node/1", "k", 1);
     succeed(REGISTRY_JOIN, "mount/a", "k", 1);
     succeed(REGISTRY_REMOVE_NODE, "node/2", "", 2);
@@ -136,30 +131,13 @@ static void restore_unbinds_members_and_keeps_the_other_records(void **state)
     assert_int_equal(state_of("mount/b", "k"), REGISTRY_REVOKED);
 }
 
-static void full_registry_still_accepts_a_revocation(void **state)
+TEST(full_registry_still_accepts_a_revocation, create_table, check_snapshot)
 {
     char name[32];
-    (void)state;
     for (unsigned i = 0; i < REGISTRY_RECORDS_MAX; i++) {
         (void)snprintf(name, sizeof name, "mount/%u", i);
         succeed(REGISTRY_JOIN, name, "k", 0);
     }
     assert_int_equal(apply(REGISTRY_JOIN, "mount/late", "k", 0), LOCK_LIMIT);
     succeed(REGISTRY_REVOKE, "mount/1", "", 0);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, create_table, check_snapshot)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(no_action_revives_a_revoked_key),
-        TEST(revoked_name_admits_only_a_newly_issued_key),
-        TEST(join_refuses_a_taken_name_and_issue_supersedes_it),
-        TEST(removal_excludes_the_administrators_of_that_host),
-        TEST(import_binds_only_a_member_that_predates_the_registry),
-        TEST(restore_unbinds_members_and_keeps_the_other_records),
-        TEST(full_registry_still_accepts_a_revocation),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

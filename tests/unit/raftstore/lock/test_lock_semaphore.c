@@ -5,11 +5,11 @@
 
 #include "raftstore/lock/restore.h"
 #include "raftstore/lock/view.h"
+#include "tests/unit/support/test.h"
 
 /* With K holders, the next request waits until a slot is free. */
-static void test_waiter_gets_the_next_free_slot(void **state)
+TEST(test_waiter_gets_the_next_free_slot)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X limit=3 ttl=500", "ok #1 d500 | granted a o1 K3#1"},
            {"@1 s1 acquire a by=o2 X limit=3", "ok #2 | granted a o2 K3#2"},
@@ -31,9 +31,8 @@ static void test_waiter_gets_the_next_free_slot(void **state)
 }
 
 /* The requests are granted in arrival order. */
-static void test_semaphore_and_other_holds_exclude_each_other(void **state)
+TEST(test_semaphore_and_other_holds_exclude_each_other)
 {
-    (void)state;
     SCRIPT(
         {"@0 open ttl=9000", "ok s1 d9000"},
         {"@0 s1 acquire a by=o1 X limit=2", "ok #1 | granted a o1 K2#1"},
@@ -55,9 +54,8 @@ static void test_semaphore_and_other_holds_exclude_each_other(void **state)
 
 /* It does not matter which holder set the limit.  A later request with a larger limit does not
  * overtake a waiter. */
-static void test_smallest_limit_applies(void **state)
+TEST(test_smallest_limit_applies)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X limit=5", "ok #1 | granted a o1 K5#1"},
            {"@0 s1 acquire a by=o2 X limit=5", "ok #2 | granted a o2 K5#2"},
@@ -86,9 +84,8 @@ static void test_smallest_limit_applies(void **state)
 }
 
 /* An acquire with a different limit, or none, replaces the owner's hold when that is possible. */
-static void test_new_acquire_replaces_the_limit(void **state)
+TEST(test_new_acquire_replaces_the_limit)
 {
-    (void)state;
     SCRIPT(
         {"@0 open ttl=9000", "ok s1 d9000"},
         {"@0 s1 acquire a by=o1 X limit=2", "ok #1 | granted a o1 K2#1"},
@@ -111,9 +108,8 @@ static void test_new_acquire_replaces_the_limit(void **state)
 }
 
 /* Later waiters get the remaining slots. */
-static void test_multi_path_acquire_is_all_or_none(void **state)
+TEST(test_multi_path_acquire_is_all_or_none)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X", "ok #1 | granted a o1 X#1"},
            {"@1 s1 acquire a,b by=o2 X limit=2", "conflict holder=o1"},
@@ -130,9 +126,8 @@ static void test_multi_path_acquire_is_all_or_none(void **state)
            {"@6 s1 acquire a,b by=o5 X limit=2", "ok #6 | granted a o5 K2#6; granted b o5 K2#7"});
 }
 
-static void test_lock_delay_blocks_all_slots(void **state)
+TEST(test_lock_delay_blocks_all_slots)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X limit=2 ttl=50 delay=30", "ok #1 d50 | granted a o1 K2#1"},
            {"@0 s1 acquire a by=o2 X limit=2", "ok #2 | granted a o2 K2#2"},
@@ -143,9 +138,8 @@ static void test_lock_delay_blocks_all_slots(void **state)
            {"@80 tick", "ok | delay-over a; granted a o3 K2#3 s1/3"});
 }
 
-static void test_lapsed_session_keeps_its_slot_until_requested(void **state)
+TEST(test_lapsed_session_keeps_its_slot_until_requested)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"}, {"@0 open ttl=100", "ok s2 d100"},
            {"@0 s2 acquire a by=o2 X limit=2", "ok #1 | granted a o2 K2#1"},
            {"@100 tick", "ok | lapsed s2"}, {"@110 s2 keepalive", "ok d210 | resumed s2"},
@@ -156,9 +150,8 @@ static void test_lapsed_session_keeps_its_slot_until_requested(void **state)
 }
 
 /* A waiter needs only one of the holders to release its slot. */
-static void test_deadlock_requires_all_holders_to_be_blocked(void **state)
+TEST(test_deadlock_requires_all_holders_to_be_blocked)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X limit=2 agent=1", "ok #1 | granted a o1 K2#1"},
            {"@0 s1 acquire a by=o2 X limit=2 agent=2", "ok #2 | granted a o2 K2#2"},
@@ -203,9 +196,8 @@ static enum lock_code ask(struct lock_table *t,
 
 /* A semaphore with free slots blocks no request, so its holders do not count towards the search
  * limit LOCK_EDGES_MAX. */
-static void test_deadlock_search_skips_a_semaphore_with_free_slots(void **state)
+TEST(test_deadlock_search_skips_a_semaphore_with_free_slots)
 {
-    (void)state;
     struct lock_table *t = lock_table_new();
     struct lock_effects e;
     struct lock_command c = {.op = LOCK_OP_SESSION_OPEN, .ttl_ms = 9000};
@@ -226,9 +218,8 @@ static void test_deadlock_search_skips_a_semaphore_with_free_slots(void **state)
     lock_table_free(t);
 }
 
-static void test_renamed_or_linked_slot_keeps_its_limit(void **state)
+TEST(test_renamed_or_linked_slot_keeps_its_limit)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X limit=2 ttl=500", "ok #1 d500 | granted a o1 K2#1"},
            {"@0 s1 acquire a by=o2 X limit=2 ttl=500", "ok #2 d500 | granted a o2 K2#2"},
@@ -271,9 +262,8 @@ static struct lock_digest digest_with(uint32_t held, uint32_t waiting)
 }
 
 /* Nodes that differ only in a limit must detect the divergence. */
-static void test_digest_covers_limits(void **state)
+TEST(test_digest_covers_limits)
 {
-    (void)state;
     struct lock_digest a = digest_with(2, 2), b = digest_with(2, 2);
     assert_true(a.lo == b.lo && a.hi == b.hi);
     b = digest_with(2, 1);
@@ -284,9 +274,8 @@ static void test_digest_covers_limits(void **state)
 }
 
 /* The index is used when a lock has many holders and waiters. */
-static void test_holder_index_tracks_the_smallest_limit(void **state)
+TEST(test_holder_index_tracks_the_smallest_limit)
 {
-    (void)state;
     struct lock_table *t = lock_table_new();
     struct lock_effects e;
     struct lock_command c = {.op = LOCK_OP_SESSION_OPEN, .stamp_ns = 1, .ttl_ms = 9000};
@@ -348,7 +337,7 @@ static int twist_row(void *arg, const struct lock_row *row)
     return w->refused;
 }
 
-static void test_import_rejects_more_holders_than_the_limit(void **state)
+TEST(test_import_rejects_more_holders_than_the_limit)
 {
     static const struct {
         uint32_t limit;
@@ -358,7 +347,6 @@ static void test_import_rejects_more_holders_than_the_limit(void **state)
                 {2, LOCK_EXCLUSIVE, false},     {0, LOCK_EXCLUSIVE, false},
                 {3, LOCK_SHARED, false},        {65536, LOCK_EXCLUSIVE, false},
                 {UINT32_MAX, LOCK_EXCLUSIVE, 0}};
-    (void)state;
     struct lock_table *t = lock_table_new();
     struct lock_effects e;
     struct lock_command c = {.op = LOCK_OP_SESSION_OPEN, .stamp_ns = 1, .ttl_ms = 9000};
@@ -398,9 +386,8 @@ static int twist_waiter(void *arg, const struct lock_row *row)
     return w->refused;
 }
 
-static void test_import_rejects_a_waiter_that_converts_a_slot(void **state)
+TEST(test_import_rejects_a_waiter_that_converts_a_slot)
 {
-    (void)state;
     struct lock_table *t = lock_table_new();
     struct lock_effects e;
     struct lock_command c = {.op = LOCK_OP_SESSION_OPEN, .stamp_ns = 1, .ttl_ms = 9000};
@@ -426,25 +413,4 @@ static void test_import_rejects_a_waiter_that_converts_a_slot(void **state)
         lock_table_free(w.t);
     }
     lock_table_free(t);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_waiter_gets_the_next_free_slot),
-        cmocka_unit_test(test_semaphore_and_other_holds_exclude_each_other),
-        cmocka_unit_test(test_smallest_limit_applies),
-        cmocka_unit_test(test_new_acquire_replaces_the_limit),
-        cmocka_unit_test(test_multi_path_acquire_is_all_or_none),
-        cmocka_unit_test(test_lock_delay_blocks_all_slots),
-        cmocka_unit_test(test_lapsed_session_keeps_its_slot_until_requested),
-        cmocka_unit_test(test_deadlock_requires_all_holders_to_be_blocked),
-        cmocka_unit_test(test_deadlock_search_skips_a_semaphore_with_free_slots),
-        cmocka_unit_test(test_import_rejects_a_waiter_that_converts_a_slot),
-        cmocka_unit_test(test_renamed_or_linked_slot_keeps_its_limit),
-        cmocka_unit_test(test_digest_covers_limits),
-        cmocka_unit_test(test_holder_index_tracks_the_smallest_limit),
-        cmocka_unit_test(test_import_rejects_more_holders_than_the_limit),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

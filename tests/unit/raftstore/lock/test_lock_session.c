@@ -3,11 +3,11 @@
 #include <string.h>
 
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
 /* A session past its deadline remains until another client requests one of its locks. */
-static void test_uncontended_lapsed_session_can_be_resumed(void **state)
+TEST(test_uncontended_lapsed_session_can_be_resumed)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=100", "ok s1 d100"}, {"@0 open ttl=100000", "ok s2 d100000"},
            {"@1 s1 acquire a by=o1 X", "ok #1 | granted a o1 X#1"},
            {"@1 s1 acquire b by=o1 X ttl=500", "ok #2 d501 | granted b o1 X#2"},
@@ -20,9 +20,8 @@ static void test_uncontended_lapsed_session_can_be_resumed(void **state)
            {"@206 s2 acquire b by=o2 X", "conflict holder=o1"});
 }
 
-static void test_contended_session_expires_at_its_deadline(void **state)
+TEST(test_contended_session_expires_at_its_deadline)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=100", "ok s1 d100"}, {"@0 open ttl=100000", "ok s2 d100000"},
            {"@1 s1 acquire a by=o1 X", "ok #1 | granted a o1 X#1"},
            {"@1 s1 acquire b by=o1 X", "ok #2 | granted b o1 X#2"},
@@ -36,9 +35,8 @@ static void test_contended_session_expires_at_its_deadline(void **state)
 }
 
 /* A close ends the session immediately.  Leases remain. */
-static void test_lapsed_session_ends_with_its_last_hold(void **state)
+TEST(test_lapsed_session_ends_with_its_last_hold)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=100", "ok s1 d100"}, {"@0 open ttl=100000", "ok s2 d100000"},
            {"@1 s1 acquire a by=o1 X", "ok #1 | granted a o1 X#1"}, {"@100 tick", "ok | lapsed s1"},
            {"@101 s2 break a token=1", "ok | ended a o1 X#1 broken; s-ended s1"},
@@ -52,9 +50,8 @@ static void test_lapsed_session_ends_with_its_last_hold(void **state)
 
 /* The client may have missed both the grant and its loss, and another client may hold the lock
  * now. */
-static void test_late_retry_reports_that_the_hold_ended(void **state)
+TEST(test_late_retry_reports_that_the_hold_ended)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"}, {"@0 open ttl=9000", "ok s2 d9000"},
            {"@1 s1 acquire a by=o1 X", "ok #1 | granted a o1 X#1"},
            {"@2 s1 acquire a by=o1 X seq=1", "ok #1 again@1"},
@@ -72,9 +69,8 @@ static void test_late_retry_reports_that_the_hold_ended(void **state)
            {"@12 s1 acquire c by=o1 X range=0-9 kind=posix seq=4", "ok #4 again@10"});
 }
 
-static void test_retry_does_not_take_a_later_shared_hold_for_its_own(void **state)
+TEST(test_retry_does_not_take_a_later_shared_hold_for_its_own)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"}, {"@0 open ttl=9000", "ok s2 d9000"},
            {"@1 s1 acquire a by=o1 X", "ok #1 | granted a o1 X#1"},
            {"@2 s2 break a token=1", "ok | ended a o1 X#1 broken"},
@@ -83,9 +79,8 @@ static void test_retry_does_not_take_a_later_shared_hold_for_its_own(void **stat
 }
 
 /* The holder may be partitioned, and relies on the deadline that it received. */
-static void test_other_session_cannot_shorten_a_lease(void **state)
+TEST(test_other_session_cannot_shorten_a_lease)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"}, {"@0 open ttl=9000", "ok s2 d9000"},
            {"@0 s1 acquire a by=o1 X ttl=500", "ok #1 d500 | granted a o1 X#1"},
            {"@1 s2 renew a token=1 ttl=50", "ok #1 d500 | renewed a o1 X#1"},
@@ -94,9 +89,8 @@ static void test_other_session_cannot_shorten_a_lease(void **state)
            {"@4 s1 renew a token=1 ttl=50", "ok #1 d54 | renewed a o1 X#1"});
 }
 
-static void test_lock_delay_blocks_grants_after_expiry(void **state)
+TEST(test_lock_delay_blocks_grants_after_expiry)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire a by=o1 X ttl=50 delay=30", "ok #1 d50 | granted a o1 X#1"},
            {"@10 s1 acquire a by=o2 X ttl=50 wait=inf", "queued | queued a o2 X; wanted a o1 X#1"},
@@ -113,9 +107,8 @@ static void test_lock_delay_blocks_grants_after_expiry(void **state)
            {"@122 s1 acquire a by=o1 X", "ok #5 | delay-over a; granted a o1 X#5"});
 }
 
-static void test_exceeding_a_limit_changes_nothing(void **state)
+TEST(test_exceeding_a_limit_changes_nothing)
 {
-    (void)state;
     SCRIPT(
         {"@0 open ttl=100", "ok s1 d100"},
         {"@0 term holds=2 waiters=1 sessions=2 dirs=1 persession=2", "ok"},
@@ -132,9 +125,8 @@ static void test_exceeding_a_limit_changes_nothing(void **state)
         {"@102 open ttl=5000", "limit"}, {"@102 open ttl=5", "invalid"});
 }
 
-static void test_invalid_commands_are_rejected(void **state)
+TEST(test_invalid_commands_are_rejected)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=1000", "ok s1 d1000"}, {"@0 s1 acquire a//b by=o1 X", "invalid"},
            {"@0 s1 acquire . by=o1 X", "invalid"},
            {"@0 s1 acquire .holdfast by=o1 X parents", "invalid"}, {"@0 s1 acquire a X", "invalid"},
@@ -146,9 +138,8 @@ static void test_invalid_commands_are_rejected(void **state)
 }
 
 /* Tokens exceed all earlier ones, whichever copy of the table the leader starts from. */
-static void test_new_epoch_issues_higher_tokens(void **state)
+TEST(test_new_epoch_issues_higher_tokens)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=1000", "ok s1 d1000"},
            {"@0 s1 acquire a by=o1 X", "ok #1 | granted a o1 X#1"}, {"@0 term epoch=70", "ok"},
            {"@0 s1 acquire b by=o1 X", "ok #70 | granted b o1 X#70"}, {"@0 term epoch=71", "ok"},
@@ -160,9 +151,8 @@ static void test_new_epoch_issues_higher_tokens(void **state)
 }
 
 /* Only leases survive, and each restarts with its full ttl. */
-static void test_restore_into_another_cluster_keeps_leases(void **state)
+TEST(test_restore_into_another_cluster_keeps_leases)
 {
-    (void)state;
     SCRIPT(
         {"@0 open ttl=1000", "ok s1 d1000"}, {"@0 open ttl=1000", "ok s2 d1000"},
         {"@0 s1 acquire a by=o1 X", "ok #1 | granted a o1 X#1"},
@@ -178,9 +168,8 @@ static void test_restore_into_another_cluster_keeps_leases(void **state)
 }
 
 /* Session ids break ties.  A lowered limit applies immediately. */
-static void test_lapsed_sessions_are_evicted_in_deadline_order(void **state)
+TEST(test_lapsed_sessions_are_evicted_in_deadline_order)
 {
-    (void)state;
     SCRIPT({"@0 open ttl=100", "ok s1 d100"}, {"@0 open ttl=100", "ok s2 d100"},
            {"@0 open ttl=9000", "ok s3 d9000"},
            {"@0 s1 acquire a by=o1 X", "ok #1 | granted a o1 X#1"},
@@ -193,9 +182,8 @@ static void test_lapsed_sessions_are_evicted_in_deadline_order(void **state)
            {"@102 open ttl=9000", "limit"});
 }
 
-static void test_malformed_commands_are_rejected(void **state)
+TEST(test_malformed_commands_are_rejected)
 {
-    (void)state;
     char note[300], host[100];
     memset(note, 'n', sizeof note);
     memset(host, 'h', sizeof host);
@@ -235,9 +223,8 @@ static void test_malformed_commands_are_rejected(void **state)
 
 /* The table limits the unacknowledged results of a session.  It also limits the number of nodes to
  * 64. */
-static void test_unacknowledged_results_are_bounded(void **state)
+TEST(test_unacknowledged_results_are_bounded)
 {
-    (void)state;
     struct lock_table *t = lock_table_new();
     struct lock_effects e;
     lock_step(t, 1, &(struct lock_command){.op = LOCK_OP_SESSION_OPEN, .ttl_ms = 9000}, &e);
@@ -268,9 +255,8 @@ static void test_unacknowledged_results_are_bounded(void **state)
 }
 
 /* A search that would exceed 10,000 edges reports no deadlock. */
-static void test_deadlock_search_is_bounded(void **state)
+TEST(test_deadlock_search_is_bounded)
 {
-    (void)state;
     for (unsigned many = 0; many < 2; many++) {
         struct lock_table *t = lock_table_new();
         struct lock_effects e;
@@ -301,26 +287,4 @@ static void test_deadlock_search_is_bounded(void **state)
         }
         lock_table_free(t);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_uncontended_lapsed_session_can_be_resumed),
-        cmocka_unit_test(test_contended_session_expires_at_its_deadline),
-        cmocka_unit_test(test_lapsed_session_ends_with_its_last_hold),
-        cmocka_unit_test(test_late_retry_reports_that_the_hold_ended),
-        cmocka_unit_test(test_retry_does_not_take_a_later_shared_hold_for_its_own),
-        cmocka_unit_test(test_other_session_cannot_shorten_a_lease),
-        cmocka_unit_test(test_lock_delay_blocks_grants_after_expiry),
-        cmocka_unit_test(test_exceeding_a_limit_changes_nothing),
-        cmocka_unit_test(test_invalid_commands_are_rejected),
-        cmocka_unit_test(test_new_epoch_issues_higher_tokens),
-        cmocka_unit_test(test_restore_into_another_cluster_keeps_leases),
-        cmocka_unit_test(test_lapsed_sessions_are_evicted_in_deadline_order),
-        cmocka_unit_test(test_malformed_commands_are_rejected),
-        cmocka_unit_test(test_unacknowledged_results_are_bounded),
-        cmocka_unit_test(test_deadlock_search_is_bounded),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,9 @@
 /* Lease sets: an all-or-none ACQUIRE of several leases with LOCK_F_NO_LESS. */
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
-static void test_set_keeps_existing_leases(void **state)
+TEST(test_set_keeps_existing_leases)
 {
-    (void)state;
     SCRIPT({"@0 level level=6", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"s1 acquire b by=o1 X ttl=900", "ok #1 d900 | granted b o1 X#1"},
            {"@1 s1 acquire a,b by=o1 S ttl=10 no_less",
@@ -19,9 +19,8 @@ static void test_set_keeps_existing_leases(void **state)
            {"s1 release a token=4 untouched", "not_owner"});
 }
 
-static void test_set_fails_on_incompatible_holds(void **state)
+TEST(test_set_fails_on_incompatible_holds)
 {
-    (void)state;
     SCRIPT({"@0 level level=6", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"s1 acquire b by=o1 X", "ok #1 | granted b o1 X#1"},
            {"s1 acquire a,b by=o1 X ttl=10 no_less", "exists"},
@@ -36,9 +35,8 @@ static void test_set_fails_on_incompatible_holds(void **state)
 }
 
 /* Without the feature level or the flag, the command replaces the owner's holds. */
-static void test_set_replaces_holds_without_no_less(void **state)
+TEST(test_set_replaces_holds_without_no_less)
 {
-    (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=9000", "ok s1 d9000"},
            {"s1 acquire b by=o1 X ttl=900", "ok #1 d900 | granted b o1 X#1"},
            {"s1 acquire a,b by=o1 X ttl=10 no_less",
@@ -46,14 +44,4 @@ static void test_set_replaces_holds_without_no_less(void **state)
            {"level level=6", "ok"},
            {"s1 acquire c,b by=o1 X ttl=10",
             "ok #4 d10 | granted c o1 X#4; ended b o1 X#3 released; granted b o1 X#5"});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_set_keeps_existing_leases),
-        cmocka_unit_test(test_set_fails_on_incompatible_holds),
-        cmocka_unit_test(test_set_replaces_holds_without_no_less),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

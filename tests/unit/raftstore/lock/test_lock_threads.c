@@ -3,15 +3,10 @@
  * Some threads share an owner, as with POSIX locks; others have their own, as with F_OFD_* locks.
  * Each thread is its own agent.  If the owner were the agent, it would appear to hold one range
  * while waiting for another. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "raftstore/base/random.h"
 #include "raftstore/lock/lock.h"
+#include "tests/unit/support/test.h"
 
 #define THREADS 8u
 #define OWNERS  2u /* Shared by several threads. */
@@ -113,20 +108,12 @@ static unsigned run(uint64_t seed, bool by_owner)
     return r.n_deadlocks;
 }
 
-static void test_threads_with_one_range_each_never_deadlock(void **state)
+TEST(test_threads_with_one_range_each_never_deadlock)
 {
     unsigned n_by_owner = 0;
-    (void)state;
     for (uint64_t seed = 1; seed <= 500; seed++) {
         assert_int_equal(run(seed, false), 0);
         n_by_owner += run(seed, true);
     }
     assert_true(n_by_owner > 0); /* Proves that the threads do contend. */
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_threads_with_one_range_each_never_deadlock)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,10 @@
 /* The lock table, as scripts: tree locks, which lock all that is below a directory. */
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
 /* The conflict applies in both directions and at any depth, but not outside the tree. */
-static void test_tree_lock_conflicts_with_locks_below_it(void **state)
+TEST(test_tree_lock_conflicts_with_locks_below_it)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=3", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
         {"s1 acquire d/.holdfast by=o1 X parents", "ok #1 | mkdir d; granted d/.holdfast o1 X#1"},
@@ -21,9 +21,8 @@ static void test_tree_lock_conflicts_with_locks_below_it(void **state)
         {"s1 acquire d/b by=o2 X", "ok #5 | granted d/b o2 X#5"}, {"see d/.holdfast", "nothing"});
 }
 
-static void test_shared_tree_lock_allows_shared_locks(void **state)
+TEST(test_shared_tree_lock_allows_shared_locks)
 {
-    (void)state;
     SCRIPT({"@0 level level=3", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"s1 acquire d/a by=o1 S parents", "ok #1 | mkdir d; granted d/a o1 S#1"},
            {"s1 acquire d/.holdfast by=o2 X", "conflict holder=o1 at=d/a"},
@@ -37,9 +36,8 @@ static void test_shared_tree_lock_allows_shared_locks(void **state)
            {"s1 convert d/.holdfast by=o2 X", "ok #4 | converted d/.holdfast o2 X#4"});
 }
 
-static void test_tree_waiters_and_path_waiters_share_one_order(void **state)
+TEST(test_tree_waiters_and_path_waiters_share_one_order)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=3", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
         {"s1 acquire d/a by=o1 X parents", "ok #1 | mkdir d; granted d/a o1 X#1"},
@@ -55,9 +53,8 @@ static void test_tree_waiters_and_path_waiters_share_one_order(void **state)
 }
 
 /* Otherwise the holder and the tree waiter would deadlock.  Other owners do not overtake. */
-static void test_holder_inside_a_tree_overtakes_the_tree_waiter(void **state)
+TEST(test_holder_inside_a_tree_overtakes_the_tree_waiter)
 {
-    (void)state;
     SCRIPT({"@0 level level=3", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"s1 acquire d/a by=o1 X parents pid=7", "ok #1 | mkdir d; granted d/a o1 X#1"},
            {"s1 acquire d/.holdfast by=o2 X wait=inf", "queued | queued d/.holdfast o2 X"},
@@ -71,9 +68,8 @@ static void test_holder_inside_a_tree_overtakes_the_tree_waiter(void **state)
 
 /* A script requests its second lock from another process, possibly in another session, so the
  * request names the first lock. */
-static void test_nested_request_names_its_outer_lock(void **state)
+TEST(test_nested_request_names_its_outer_lock)
 {
-    (void)state;
     SCRIPT({"@0 level level=3", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 open ttl=9000", "ok s2 d9000"},
            {"s1 acquire d/a by=o1 X parents", "ok #1 | mkdir d; granted d/a o1 X#1"},
@@ -84,9 +80,8 @@ static void test_nested_request_names_its_outer_lock(void **state)
            {"s2 acquire d/b by=o3 X token=1 wait=inf", "ok #3 | granted d/b o3 X#3"});
 }
 
-static void test_deadlock_with_tree_locks_is_detected(void **state)
+TEST(test_deadlock_with_tree_locks_is_detected)
 {
-    (void)state;
     SCRIPT({"@0 level level=3", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"s1 acquire d/a by=o1 X parents agent=1", "ok #1 | mkdir d; granted d/a o1 X#1"},
            {"s1 acquire e/.holdfast by=o2 X parents agent=2",
@@ -96,9 +91,8 @@ static void test_deadlock_with_tree_locks_is_detected(void **state)
            {"s1 acquire d/.holdfast by=o1 X agent=1 wait=inf", "deadlock"});
 }
 
-static void test_lock_delay_applies_to_overlapping_locks(void **state)
+TEST(test_lock_delay_applies_to_overlapping_locks)
 {
-    (void)state;
     SCRIPT({"@0 level level=3", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 s1 acquire d/a by=o1 X parents ttl=10 delay=20",
             "ok #1 d10 | mkdir d; granted d/a o1 X#1"},
@@ -113,9 +107,8 @@ static void test_lock_delay_applies_to_overlapping_locks(void **state)
            {"@61 s1 acquire d/a by=o3 X", "no_parent"});
 }
 
-static void test_lapsed_holds_yield_to_overlapping_requests(void **state)
+TEST(test_lapsed_holds_yield_to_overlapping_requests)
 {
-    (void)state;
     SCRIPT({"@0 level level=3", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
            {"@0 open ttl=50", "ok s2 d50"}, {"@0 open ttl=50", "ok s3 d50"},
            {"@0 s2 acquire d/a by=o1 S parents", "ok #1 | mkdir d; granted d/a o1 S#1"},
@@ -130,9 +123,8 @@ static void test_lapsed_holds_yield_to_overlapping_requests(void **state)
             "s-ended s3; rmdir e; mkdir e; granted e/a o3 X#4"});
 }
 
-static void test_locks_move_within_but_not_into_a_locked_tree(void **state)
+TEST(test_locks_move_within_but_not_into_a_locked_tree)
 {
-    (void)state;
     SCRIPT(
         {"@0 level level=3", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
         {"s1 acquire d/.holdfast by=o1 X parents", "ok #1 | mkdir d; granted d/.holdfast o1 X#1"},
@@ -150,9 +142,8 @@ static void test_locks_move_within_but_not_into_a_locked_tree(void **state)
         {"s1 acquire d/.holdfast by=o1 X", "ok #4 | granted d/.holdfast o1 X#4"});
 }
 
-static void test_invalid_tree_requests_are_rejected(void **state)
+TEST(test_invalid_tree_requests_are_rejected)
 {
-    (void)state;
     SCRIPT(
         {"@0 open ttl=9000", "ok s1 d9000"}, {"s1 acquire d/.holdfast by=o1 X parents", "invalid"},
         {"@0 level level=3", "ok"}, {"s1 acquire d/.holdfast/a by=o1 X parents", "invalid"},
@@ -169,21 +160,4 @@ static void test_invalid_tree_requests_are_rejected(void **state)
         {"s1 rename d/.holdfast,f by=o1", "invalid"}, {"s1 link x,f token=1 anywhere", "invalid"},
         {"s1 release d/.holdfast by=o1 range=0-5", "invalid"},
         {"s1 break d/.holdfast token=1", "ok | ended d/.holdfast o1 X#1 broken; rmdir d"});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_tree_lock_conflicts_with_locks_below_it),
-        cmocka_unit_test(test_shared_tree_lock_allows_shared_locks),
-        cmocka_unit_test(test_tree_waiters_and_path_waiters_share_one_order),
-        cmocka_unit_test(test_holder_inside_a_tree_overtakes_the_tree_waiter),
-        cmocka_unit_test(test_nested_request_names_its_outer_lock),
-        cmocka_unit_test(test_deadlock_with_tree_locks_is_detected),
-        cmocka_unit_test(test_lock_delay_applies_to_overlapping_locks),
-        cmocka_unit_test(test_lapsed_holds_yield_to_overlapping_requests),
-        cmocka_unit_test(test_locks_move_within_but_not_into_a_locked_tree),
-        cmocka_unit_test(test_invalid_tree_requests_are_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,6 +5,7 @@
 #include "raftstore/lock/registry_users.h"
 #include "raftstore/lock/restore.h"
 #include "raftstore/lock/view.h"
+#include "tests/unit/support/test.h"
 
 #include <stdio.h>
 
@@ -94,9 +95,8 @@ static int check_snapshot(void **state)
     return 0;
 }
 
-static void add_refuses_a_taken_name_but_not_its_own_retry(void **state)
+TEST(add_refuses_a_taken_name_but_not_its_own_retry, create_table, check_snapshot)
 {
-    (void)state;
     add(PAY, "first", "a");
     succeed(REGISTRY_SET_PATHS, "", "b");
     add(PAY, "first", "a");
@@ -105,9 +105,8 @@ static void add_refuses_a_taken_name_but_not_its_own_retry(void **state)
     add("user/payroll", "second", "a");
 }
 
-static void delayed_commands_do_not_affect_the_next_user_of_the_name(void **state)
+TEST(delayed_commands_do_not_affect_the_next_user_of_the_name, create_table, check_snapshot)
 {
-    (void)state;
     add(PAY, "old", "a");
     uint64_t serial = serial_of(PAY);
     succeed(REGISTRY_REMOVE_USER, "", "");
@@ -123,9 +122,8 @@ static void delayed_commands_do_not_affect_the_next_user_of_the_name(void **stat
     assert_int_equal(registry_users_version(table), version);
 }
 
-static void revoking_the_only_password_removes_the_user(void **state)
+TEST(revoking_the_only_password_removes_the_user, create_table, check_snapshot)
 {
-    (void)state;
     add(PAY, "lost", "a");
     uint64_t serial = serial_of(PAY);
     succeed(REGISTRY_REVOKE, "lost", "");
@@ -133,9 +131,8 @@ static void revoking_the_only_password_removes_the_user(void **state)
     assert_int_equal(apply(REGISTRY_ADD_PASSWORD, PAY, "late", "", serial), LOCK_NOT_FOUND);
 }
 
-static void finish_is_refused_after_the_newest_password_was_revoked(void **state)
+TEST(finish_is_refused_after_the_newest_password_was_revoked, create_table, check_snapshot)
 {
-    (void)state;
     add(PAY, "first", "a");
     succeed(REGISTRY_ADD_PASSWORD, "lost", "");
     succeed(REGISTRY_REVOKE, "lost", "");
@@ -145,9 +142,8 @@ static void finish_is_refused_after_the_newest_password_was_revoked(void **state
     assert_paths(PAY, "a");
 }
 
-static void actions_for_certificates_and_for_users_do_not_mix(void **state)
+TEST(actions_for_certificates_and_for_users_do_not_mix, create_table, check_snapshot)
 {
-    (void)state;
     add(PAY, "k", "a");
     for (unsigned action = REGISTRY_IMPORT; action <= REGISTRY_REMOVE_NODE; action++)
         if (action != REGISTRY_REVOKE)
@@ -156,10 +152,9 @@ static void actions_for_certificates_and_for_users_do_not_mix(void **state)
         assert_int_equal(apply(action, "mount/a", "k", "b", 0), LOCK_INVALID);
 }
 
-static void limit_counts_only_valid_passwords_and_never_blocks_a_retry(void **state)
+TEST(limit_counts_only_valid_passwords_and_never_blocks_a_retry, create_table, check_snapshot)
 {
     char name[32];
-    (void)state;
     add(PAY, "first", "a");
     succeed(REGISTRY_ADD_PASSWORD, "second", "");
     for (unsigned i = 2; i < REGISTRY_PASSWORDS_MAX; i++) {
@@ -174,10 +169,9 @@ static void limit_counts_only_valid_passwords_and_never_blocks_a_retry(void **st
     add("user/late", "k", "a");
 }
 
-static void only_the_oldest_revoked_passwords_are_forgotten(void **state)
+TEST(only_the_oldest_revoked_passwords_are_forgotten, create_table, check_snapshot)
 {
     char key[32];
-    (void)state;
     for (unsigned i = 1; i <= REGISTRY_REVOKED_PASSWORDS_MAX; i++) {
         (void)snprintf(key, sizeof key, "%u", i);
         struct registry_record r = {
@@ -269,7 +263,7 @@ static void deliver(unsigned id)
 }
 
 /* Each request reads the user, and is then applied any number of times, at any later point. */
-static void delayed_and_retried_requests_match_a_model(void **state)
+TEST(delayed_and_retried_requests_match_a_model, create_table, check_snapshot)
 {
     for (uint64_t seed = 1; seed <= 30; seed++) {
         struct random dice = {seed};
@@ -286,21 +280,4 @@ static void delayed_and_retried_requests_match_a_model(void **state)
         }
         assert_true(model.lifetime > 3);
     }
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, create_table, check_snapshot)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(add_refuses_a_taken_name_but_not_its_own_retry),
-        TEST(delayed_commands_do_not_affect_the_next_user_of_the_name),
-        TEST(revoking_the_only_password_removes_the_user),
-        TEST(finish_is_refused_after_the_newest_password_was_revoked),
-        TEST(actions_for_certificates_and_for_users_do_not_mix),
-        TEST(limit_counts_only_valid_passwords_and_never_blocks_a_retry),
-        TEST(only_the_oldest_revoked_passwords_are_forgotten),
-        TEST(delayed_and_retried_requests_match_a_model),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

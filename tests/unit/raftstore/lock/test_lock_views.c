@@ -7,10 +7,10 @@
 #include "raftstore/lock/restore.h"
 #include "raftstore/lock/view.h"
 #include "tests/unit/raftstore/lock/lock_script.h"
+#include "tests/unit/support/test.h"
 
-static void test_paths_are_validated(void **state)
+TEST(test_paths_are_validated)
 {
-    (void)state;
     static const struct {
         const char *path;
         bool valid;
@@ -120,9 +120,8 @@ static void expect_list(struct fixture *f, const char *path, const char *after, 
     buf_deinit(&l.text);
 }
 
-static void test_entries_are_listed(void **state)
+TEST(test_entries_are_listed)
 {
-    (void)state;
     struct fixture f;
     begin(&f);
     (void)step(&f,
@@ -171,9 +170,8 @@ static bool count_hold(void *arg, const struct lock_hold_view *h)
     return true;
 }
 
-static void test_views_show_holds_and_waiters(void **state)
+TEST(test_views_show_holds_and_waiters)
 {
-    (void)state;
     struct fixture f;
     begin(&f);
     acquire(&f, "d/a", "o1", LOCK_SHARED);
@@ -243,9 +241,8 @@ static bool stop_path(void *arg, struct bytes path, const struct lock_hold_view 
 }
 
 /* A visitor that stops is not called again, and a missing entry has nothing to visit. */
-static void test_visitor_can_stop_the_iteration(void **state)
+TEST(test_visitor_can_stop_the_iteration)
 {
-    (void)state;
     struct fixture f;
     begin(&f);
     for (unsigned i = 0; i < 6; i++) {
@@ -313,9 +310,8 @@ static uint64_t hold_ranges(struct fixture *f, unsigned n)
     return r.token;
 }
 
-static void test_holds_before_a_cursor_are_not_visited(void **state)
+TEST(test_holds_before_a_cursor_are_not_visited)
 {
-    (void)state;
     struct fixture f;
     unsigned n = 0;
     begin(&f);
@@ -335,9 +331,8 @@ static unsigned estimate(const struct fixture *f, enum lock_op op, const char *p
     return lock_estimate_work(f->t, &c);
 }
 
-static void test_estimate_grows_with_the_effects_of_a_command(void **state)
+TEST(test_estimate_grows_with_the_effects_of_a_command)
 {
-    (void)state;
     struct fixture f;
     char owner[16];
     begin(&f);
@@ -363,9 +358,8 @@ static void test_estimate_grows_with_the_effects_of_a_command(void **state)
     lock_table_free(f.t);
 }
 
-static void test_many_holds_survive_a_snapshot(void **state)
+TEST(test_many_holds_survive_a_snapshot)
 {
-    (void)state;
     struct fixture f;
     char path[32], owner[32];
     begin(&f);
@@ -441,9 +435,8 @@ static int count_row(void *arg, const struct lock_row *row)
     return 0;
 }
 
-static void test_corrupt_snapshot_is_rejected(void **state)
+TEST(test_corrupt_snapshot_is_rejected)
 {
-    (void)state;
     struct fixture f;
     begin(&f);
     (void)step(
@@ -475,19 +468,4 @@ static void test_corrupt_snapshot_is_rejected(void **state)
     }
     assert_int_equal(seen, 0x1fe); /* Every row type was covered. */
     lock_table_free(f.t);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_paths_are_validated),
-        cmocka_unit_test(test_entries_are_listed),
-        cmocka_unit_test(test_views_show_holds_and_waiters),
-        cmocka_unit_test(test_holds_before_a_cursor_are_not_visited),
-        cmocka_unit_test(test_estimate_grows_with_the_effects_of_a_command),
-        cmocka_unit_test(test_many_holds_survive_a_snapshot),
-        cmocka_unit_test(test_corrupt_snapshot_is_rejected),
-        cmocka_unit_test(test_visitor_can_stop_the_iteration),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,7 @@
 #include "tests/unit/raftstore/lock/lock_script.h"
 
 #include "raftstore/lock/view.h"
+#include "tests/unit/support/test.h"
 
 #include <stdio.h>
 
@@ -14,9 +15,8 @@
     {"s1 acquire a by=o1 X ttl=5000 wait_id=w ticket=7 wait_ttl=100",                              \
      "waiting s3 | queued a o1 X; wanted a h X#1"}
 
-static void test_waiter_keeps_its_place_when_its_gateway_fails(void **state)
+TEST(test_waiter_keeps_its_place_when_its_gateway_fails)
 {
-    (void)state;
     SCRIPT(SETUP, FIRST_WAITER,
            {"s1 acquire a by=o1 X ttl=5000 wait_id=w ticket=7 wait_ttl=100 seq=2",
             "waiting s3 again@0"},
@@ -31,9 +31,8 @@ static void test_waiter_keeps_its_place_when_its_gateway_fails(void **state)
            {"s2 wait wait_id=w", "not_found"});
 }
 
-static void test_dead_waiters_expire_together(void **state)
+TEST(test_dead_waiters_expire_together)
 {
-    (void)state;
     SCRIPT(
         SETUP, FIRST_WAITER,
         {"s1 acquire a by=o2 X ttl=5000 wait_id=v ticket=1 wait_ttl=90",
@@ -47,9 +46,8 @@ static void test_dead_waiters_expire_together(void **state)
         {"@100 tick", "ok | ended a o1 X#2 expired; granted a live X#3 s2/1; s-ended s3"});
 }
 
-static void test_only_the_flag_limits_a_grant_to_its_session(void **state)
+TEST(test_only_the_flag_limits_a_grant_to_its_session)
 {
-    (void)state;
     SCRIPT(SETUP,
            {"s2 acquire a by=o1 S ttl=50000 wait=inf confirm",
             "queued | queued a o1 S; wanted a h X#1"},
@@ -61,9 +59,8 @@ static void test_only_the_flag_limits_a_grant_to_its_session(void **state)
            {"s2 acquire b by=o1 S ttl=50000 wait=inf confirm", "ok #4 d50010 | granted b o1 S#4"});
 }
 
-static void test_unconfirmed_grant_does_not_shorten_the_owners_lease(void **state)
+TEST(test_unconfirmed_grant_does_not_shorten_the_owners_lease)
 {
-    (void)state;
     SCRIPT(SETUP,
            {"s2 acquire a by=o1 X ttl=5000 wait=inf", "queued | queued a o1 X; wanted a h X#1"},
            {"s1 acquire a by=o1 X ttl=5000 wait_id=w ticket=7 wait_ttl=100",
@@ -80,9 +77,8 @@ static void test_unconfirmed_grant_does_not_shorten_the_owners_lease(void **stat
            {"@4999 tick", "ok | s-ended s3"}, {"s1 acquire a by=o2 S", "conflict holder=o1"});
 }
 
-static void test_tickets_stay_until_they_are_acknowledged(void **state)
+TEST(test_tickets_stay_until_they_are_acknowledged)
 {
-    (void)state;
     SCRIPT(SETUP,
            {"s1 acquire a by=o1 S ttl=500 wait_id=w ticket=9 wait_ttl=100",
             "waiting s3 | queued a o1 S; wanted a h X#1"},
@@ -97,9 +93,8 @@ static void test_tickets_stay_until_they_are_acknowledged(void **state)
            {"s1 wait wait_id=w cursor=4", "ok s3 cursor=4"});
 }
 
-static void test_waiter_leaves_by_cancel_or_last_try(void **state)
+TEST(test_waiter_leaves_by_cancel_or_last_try)
 {
-    (void)state;
     SCRIPT(SETUP, FIRST_WAITER,
            {"s1 acquire a by=o2 X ttl=50 wait_id=w ticket=8 wait_ttl=100",
             "waiting s3 | queued a o2 X"},
@@ -109,9 +104,8 @@ static void test_waiter_leaves_by_cancel_or_last_try(void **state)
             "conflict holder=h | refused a o2 X canceled; s-ended s3"});
 }
 
-static void test_invalid_uses_change_nothing(void **state)
+TEST(test_invalid_uses_change_nothing)
 {
-    (void)state;
     SCRIPT(SETUP, FIRST_WAITER, {"s1 cancel by=o2 wait_id=w ticket=7", "invalid"},
            {"s1 acquire a by=o2 X ttl=50 wait_id=w ticket=7 wait_ttl=100", "invalid"},
            {"s1 acquire a by=o2 X ttl=50 wait_id=w wait_ttl=100", "invalid"},
@@ -122,9 +116,8 @@ static void test_invalid_uses_change_nothing(void **state)
 }
 
 /* More waiters finish at once than an ordinary session can cache results for. */
-static void test_burst_of_grants_is_reported_in_pages(void **state)
+TEST(test_burst_of_grants_is_reported_in_pages)
 {
-    (void)state;
     const uint64_t n = LOCK_RESULTS_MAX + 1;
     struct lock_table *t = lock_table_new();
     struct lock_effects e;
@@ -161,19 +154,4 @@ static void test_burst_of_grants_is_reported_in_pages(void **state)
     assert_int_equal(lock_counts(t).holds, n);
     assert_null(lock_check(t));
     lock_table_free(t);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_waiter_keeps_its_place_when_its_gateway_fails),
-        cmocka_unit_test(test_dead_waiters_expire_together),
-        cmocka_unit_test(test_only_the_flag_limits_a_grant_to_its_session),
-        cmocka_unit_test(test_unconfirmed_grant_does_not_shorten_the_owners_lease),
-        cmocka_unit_test(test_tickets_stay_until_they_are_acknowledged),
-        cmocka_unit_test(test_waiter_leaves_by_cancel_or_last_try),
-        cmocka_unit_test(test_invalid_uses_change_nothing),
-        cmocka_unit_test(test_burst_of_grants_is_reported_in_pages),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

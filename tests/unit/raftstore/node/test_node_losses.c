@@ -3,14 +3,9 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/lock/record.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define LIBRARY     "http/a/app@web-1-42-0123456789abcdef"
 #define OLD_LIBRARY "http/a/web-1-42-0123456789abcdef0123456789abcdef"
@@ -126,9 +121,8 @@ static bool take_sample(struct node_losses *l, const char *sample)
     return matches;
 }
 
-static void test_only_real_losses_give_a_sample(void **state)
+TEST(test_only_real_losses_give_a_sample)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct node_losses l = {0};
         apply(&l, &rows[i], 1000 * NS_PER_S);
@@ -137,18 +131,16 @@ static void test_only_real_losses_give_a_sample(void **state)
     }
 }
 
-static void test_a_loss_without_a_known_date_is_not_reported(void **state)
+TEST(test_a_loss_without_a_known_date_is_not_reported)
 {
     struct node_losses l = {0};
-    (void)state;
     apply(&l, &rows[0], 0);
     assert_true(take_sample(&l, NULL));
 }
 
-static void test_the_other_locks_of_a_broken_set_count_as_broken(void **state)
+TEST(test_the_other_locks_of_a_broken_set_count_as_broken)
 {
     struct node_losses l = {0};
-    (void)state;
     apply(&l, &(struct row){.owner = LIBRARY, .ending = BROKEN, .ttl_ms = 1}, 1000 * NS_PER_S);
     apply(&l, &(struct row){.owner = LIBRARY, .ending = EXPIRED, .ttl_ms = 1}, 1000 * NS_PER_S);
     assert_true(take_sample(&l, LOSS("web-1", "library", "broken")));
@@ -171,12 +163,4 @@ static int free_table(void **state)
     return 0;
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_only_real_losses_give_a_sample),
-        cmocka_unit_test(test_a_loss_without_a_known_date_is_not_reported),
-        cmocka_unit_test(test_the_other_locks_of_a_broken_set_count_as_broken),
-    };
-    return cmocka_run_group_tests(tests, create_table, free_table);
-}
+TEST_GROUP_FIXTURES(create_table, free_table);

@@ -4,14 +4,10 @@
 #include "raftstore/lock/registry_users.h"
 #include "raftstore/node/restore_trust.h"
 #include "raftstore/node/restore_users.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #define NAME  "user/pay"
 #define STEPS 5u
@@ -117,9 +113,8 @@ static void replay(unsigned code, unsigned first_id, struct user_model ret[STEPS
 
 #define HISTORIES (CHANGES * CHANGES * CHANGES * CHANGES * CHANGES)
 
-static void the_later_of_two_copies_wins(void **state)
+TEST(the_later_of_two_copies_wins)
 {
-    (void)state;
     struct user_model at[STEPS + 1];
     const struct user_model *last = &at[STEPS];
     for (unsigned code = CHANGE_ADD; code < HISTORIES; code += CHANGES) {
@@ -157,9 +152,8 @@ assert_sound(struct user_model m, const struct user_model *a, const struct user_
 }
 
 /* Histories diverge when a cluster is restored and changed, and another backup is then restored. */
-static void diverged_copies_give_one_set_of_passwords_and_paths(void **state)
+TEST(diverged_copies_give_one_set_of_passwords_and_paths)
 {
-    (void)state;
     struct user_model at[STEPS + 1];
     for (unsigned code = CHANGE_ADD; code < HISTORIES; code += CHANGES) {
         replay(code, 0, at);
@@ -171,9 +165,8 @@ static void diverged_copies_give_one_set_of_passwords_and_paths(void **state)
     }
 }
 
-static void hidden_digest_does_not_become_a_password(void **state)
+TEST(hidden_digest_does_not_become_a_password)
 {
-    (void)state;
     struct lock_table *t = table_of(&(struct user_model){.states = {REGISTRY_RECORDED}});
     json_t *records =
         json_pack("[{s:s, s:s, s:s}, {s:s, s:s, s:s}]", "name", NAME, "key", "0", "state",
@@ -191,12 +184,4 @@ static int log_only_errors(void **state)
     return 0;
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_later_of_two_copies_wins),
-        cmocka_unit_test(diverged_copies_give_one_set_of_passwords_and_paths),
-        cmocka_unit_test(hidden_digest_does_not_become_a_password),
-    };
-    return cmocka_run_group_tests(tests, log_only_errors, NULL);
-}
+TEST_GROUP_FIXTURES(log_only_errors, NULL);

@@ -1,14 +1,9 @@
 /* Tests the parsing of configuration files, and their precedence relative to the command line. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "raftstore/options/config_file.h"
 #include "raftstore/options/option_reader.h"
 #include "tests/unit/support/support.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -33,7 +28,7 @@ static void print_lines(const struct config_file *file, struct buf *out)
     buf_add(out, "", 1);
 }
 
-static void test_lines_are_parsed(void **state)
+TEST(test_lines_are_parsed)
 {
     static const struct {
         struct bytes saved;
@@ -67,7 +62,6 @@ static void test_lines_are_parsed(void **state)
         {SAVED("i\0d\0"), "UTF-16|UTF-8"},
         {SAVED("id 1\n\0"), "NUL"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct buf text = BUF_INIT, lines = BUF_INIT;
         struct config_file file;
@@ -85,7 +79,7 @@ static void test_lines_are_parsed(void **state)
     }
 }
 
-static void test_commas_separate_mount_options(void **state)
+TEST(test_commas_separate_mount_options)
 {
     static const char *const cases[][2] = {
         {"host=web1,files", "1 host=web1\n1 files\n"},
@@ -105,7 +99,6 @@ static void test_commas_separate_mount_options(void **state)
         {"host web1,eu,west", "1 host=web1,eu,west\n"},
         {"comment a, keep this\nx-y=a,b", "1 comment=a, keep this\n2 x-y=a,b\n"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct buf text = BUF_INIT, lines = BUF_INIT;
         struct config_file file;
@@ -166,7 +159,7 @@ static char *read_all(int argc, char **argv, int *ret_code)
     return (char *)out.data;
 }
 
-static void test_file_and_command_line_are_merged(void **state)
+TEST(test_file_and_command_line_are_merged)
 {
     static const struct {
         const char *file;
@@ -201,7 +194,6 @@ static void test_file_and_command_line_are_merged(void **state)
         {"id 1\n", "--nonsense", 2, {"'--nonsense'"}},
         {"id 1\n", "--join word", 2, {" word"}},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char *words = strdup(cases[i].words), *rest = words, *word,
              *argv[16] = {"test", "--config", path};
@@ -222,7 +214,7 @@ static void test_file_and_command_line_are_merged(void **state)
 }
 
 /* A key file that is passed as the configuration by mistake must not leak into the log. */
-static void test_errors_do_not_reveal_secrets(void **state)
+TEST(test_errors_do_not_reveal_secrets)
 {
     static const char *const files[] = {
         "-----BEGIN PRIVATE KEY-----\nc2VjcmV0c2VjcmV0\n",
@@ -232,7 +224,6 @@ static void test_errors_do_not_reveal_secrets(void **state)
         "id \"c2VjcmV0c2VjcmV0\n",
         "join c2VjcmV0c2VjcmV0\n",
     };
-    (void)state;
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
         char *argv[] = {"test", "--config", path, NULL};
         int code;
@@ -245,11 +236,10 @@ static void test_errors_do_not_reveal_secrets(void **state)
     }
 }
 
-static void test_missing_file_is_an_error_unless_optional(void **state)
+TEST(test_missing_file_is_an_error_unless_optional)
 {
     char *argv[] = {"test", "--config", "/nonexistent/x", "--id", "1", NULL};
     int code;
-    (void)state;
     char *got = read_all(5, argv, &code);
     assert_int_equal(code, OPTION_EXIT_USAGE);
     assert_non_null(strstr(got, "/nonexistent/x: No such file or directory"));
@@ -274,14 +264,4 @@ static int remove_file(void **state)
     return unlink(path);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_lines_are_parsed),
-        cmocka_unit_test(test_commas_separate_mount_options),
-        cmocka_unit_test(test_file_and_command_line_are_merged),
-        cmocka_unit_test(test_errors_do_not_reveal_secrets),
-        cmocka_unit_test(test_missing_file_is_an_error_unless_optional),
-    };
-    return cmocka_run_group_tests(tests, make_file, remove_file);
-}
+TEST_GROUP_FIXTURES(make_file, remove_file);

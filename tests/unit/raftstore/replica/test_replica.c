@@ -1,15 +1,11 @@
 /* Tests the replica's startup, its stored state and the election after a leader's exit. */
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "raftstore/wire/frame.h"
 #include "tests/unit/raftstore/replica/test_replica_rig.h"
+#include "tests/unit/support/test.h"
 
 static struct rig rig;
 
@@ -17,11 +13,10 @@ static const struct rig_stored three = {.term = 1, .n_voters = 3};
 
 /* ---- Start ------------------------------------------------------------------------------- */
 
-static void test_bootstrap_requires_an_odd_number_of_voters(void **state)
+TEST(test_bootstrap_requires_an_odd_number_of_voters)
 {
     struct raft_configuration c;
     struct bytes data = {0};
-    (void)state;
     raft_configuration_init(&c);
     assert_int_equal(replica_bootstrap(&c, &data), -EINVAL);
     assert_int_equal(raft_configuration_add(&c, 1, "a", RAFT_VOTER), 0);
@@ -36,12 +31,11 @@ static void test_bootstrap_requires_an_odd_number_of_voters(void **state)
     raft_configuration_close(&c);
 }
 
-static void test_corrupt_configuration_is_decoded_safely(void **state)
+TEST(test_corrupt_configuration_is_decoded_safely)
 {
     struct bytes conf = rig_configuration(3, 1);
     uint8_t copy[512];
     struct raft_configuration c;
-    (void)state;
     assert_true(conf.size <= sizeof copy);
     for (size_t size = 0; size < conf.size; size++) {
         memcpy(copy, conf.data, size);
@@ -69,14 +63,13 @@ static int open_stored(const struct replica_stored *stored)
     return rv;
 }
 
-static void test_inconsistent_stored_state_is_rejected(void **state)
+TEST(test_inconsistent_stored_state_is_rejected)
 {
     struct bytes conf = rig_configuration(3, 0);
     struct lock_table *table = lock_table_new();
     struct replica_entry e[3] = {
         {1, 1, RAFT_CHANGE, conf}, {2, 2, RAFT_COMMAND, {0}}, {3, 2, RAFT_COMMAND, {0}}};
     struct replica_stored s = {.term = 2, .table = table, .entries = e, .n_entries = 3};
-    (void)state;
     s.term = 1;
     assert_int_equal(open_stored(&s), -EINVAL); /* Entries of a term that was never stored. */
     s.term = 2;
@@ -107,10 +100,9 @@ static void test_inconsistent_stored_state_is_rejected(void **state)
 }
 
 /* A log that ends before the snapshot index is dropped, in memory and on disk. */
-static void test_log_older_than_the_snapshot_is_dropped(void **state)
+TEST(test_log_older_than_the_snapshot_is_dropped)
 {
     static const uint64_t terms[] = {1, 1, 1};
-    (void)state;
     rig_open(&rig, &(struct rig_stored){.term = 2,
                                         .image_index = 30,
                                         .image_term = 2,
@@ -147,9 +139,8 @@ static bool votes_for_3(void)
         ->request_vote_result->vote_granted;
 }
 
-static void test_leader_exit_triggers_an_early_election(void **state)
+TEST(test_leader_exit_triggers_an_early_election)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_append(&rig, 2, 2, 1, 1, 1, NULL, 0);
     replica_peer_exited(rig.r, rig.now_ns, 3); /* Node 3 is not the leader. */
@@ -173,16 +164,4 @@ static void test_leader_exit_triggers_an_early_election(void **state)
     assert_int_equal(replica_view(rig.r).leader_id, 2);
     assert_int_equal(rig_count(&rig, HF__PEER_FRAME__BODY_REQUEST_VOTE), 0);
     rig_close(&rig);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_bootstrap_requires_an_odd_number_of_voters),
-        cmocka_unit_test(test_corrupt_configuration_is_decoded_safely),
-        cmocka_unit_test(test_inconsistent_stored_state_is_rejected),
-        cmocka_unit_test(test_log_older_than_the_snapshot_is_dropped),
-        cmocka_unit_test(test_leader_exit_triggers_an_early_election),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

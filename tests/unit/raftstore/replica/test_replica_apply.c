@@ -1,13 +1,9 @@
 /* Tests the replica's commands: their order, cluster time, batches and stalls. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #include "raftstore/wire/frame.h"
 #include "tests/unit/raftstore/replica/test_replica_rig.h"
+#include "tests/unit/support/test.h"
 
 static struct rig rig;
 
@@ -15,9 +11,8 @@ static const struct rig_stored three = {.term = 1, .n_voters = 3};
 
 /* ---- Leadership and time ----------------------------------------------------------------- */
 
-static void test_pending_commands_fail_when_leadership_is_lost(void **state)
+TEST(test_pending_commands_fail_when_leadership_is_lost)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     assert_int_equal(rig_submit(&rig, 1), REPLICA_OK);
@@ -41,9 +36,8 @@ static size_t submit_commands(unsigned n)
     return rig.r->inflight.n;
 }
 
-static void test_small_entry_waits_for_a_larger_predecessor(void **state)
+TEST(test_small_entry_waits_for_a_larger_predecessor)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     rig.r->config.entries_inflight_max = 2;
@@ -59,12 +53,11 @@ static void test_small_entry_waits_for_a_larger_predecessor(void **state)
     rig_close(&rig);
 }
 
-static void test_expensive_commands_are_applied_over_several_turns(void **state)
+TEST(test_expensive_commands_are_applied_over_several_turns)
 {
     /* A packed RENAME of "a", which may be a directory, and so takes half the work of a turn. */
     static const uint8_t rename[] = {0x08, LOCK_OP_RENAME, 0x32, 1, 'a'};
     enum { N = 6 };
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     rig.r->config.entries_inflight_max = N;
@@ -83,9 +76,8 @@ static void test_expensive_commands_are_applied_over_several_turns(void **state)
 }
 
 /* Cluster time pauses without a leader and resumes from the newest timestamp in the log. */
-static void test_cluster_time_pauses_without_a_leader(void **state)
+TEST(test_cluster_time_pauses_without_a_leader)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     rig.now_ns += 500 * RIG_MS;
@@ -105,11 +97,10 @@ static void test_cluster_time_pauses_without_a_leader(void **state)
 }
 
 /* A deadline that has passed is expired by a tick, once. */
-static void test_due_deadline_causes_exactly_one_tick(void **state)
+TEST(test_due_deadline_causes_exactly_one_tick)
 {
     Hf__Command m = HF__COMMAND__INIT;
     struct buf packed = BUF_INIT;
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     m.op = LOCK_OP_SESSION_OPEN;
@@ -146,9 +137,8 @@ static void follow_to(uint64_t index)
     assert_int_equal(replica_view(rig.r).commit_index, index);
 }
 
-static void test_follower_applies_entries_in_batches(void **state)
+TEST(test_follower_applies_entries_in_batches)
 {
-    (void)state;
     rig_open(&rig, &three);
     follow_to(2); /* Includes the configuration, which is applied immediately. */
     assert_int_equal(replica_view(rig.r).applied_index, 2);
@@ -180,11 +170,10 @@ static void test_follower_applies_entries_in_batches(void **state)
     rig_close(&rig);
 }
 
-static void test_apply_batching_does_not_delay_a_read(void **state)
+TEST(test_apply_batching_does_not_delay_a_read)
 {
     Hf__PeerFrame f = HF__PEER_FRAME__INIT;
     Hf__ReadIndexResult m = HF__READ_INDEX_RESULT__INIT;
-    (void)state;
     rig_open(&rig, &three);
     follow_to(2);
     rig.unwatched = true;
@@ -207,9 +196,8 @@ static void test_apply_batching_does_not_delay_a_read(void **state)
 /* ---- Stalls ------------------------------------------------------------------------------ */
 
 /* A node that stalled for longer than its election timeout may have unread heartbeats. */
-static void test_stalled_node_reads_its_input_before_campaigning(void **state)
+TEST(test_stalled_node_reads_its_input_before_campaigning)
 {
-    (void)state;
     rig_open(&rig, &three);
     follow_to(2);
     uint64_t heard_ns = rig.now_ns;
@@ -229,10 +217,9 @@ static void test_stalled_node_reads_its_input_before_campaigning(void **state)
     rig_close(&rig);
 }
 
-static void test_follower_responds_while_its_disk_stalls(void **state)
+TEST(test_follower_responds_while_its_disk_stalls)
 {
     Hf__Entry entry = rig_entry(2);
-    (void)state;
     rig_open(&rig, &three);
     follow_to(2);
     rig.hold_writes = true;
@@ -263,10 +250,9 @@ static void receive_long_log(unsigned n)
     (void)rig_flush(&rig);
 }
 
-static void test_long_log_is_applied_over_several_turns(void **state)
+TEST(test_long_log_is_applied_over_several_turns)
 {
     enum { TURNS = 3, LAST = 1 + TURNS * REPLICA_APPLY_WORK };
-    (void)state;
     rig_open(&rig, &three);
     rig.unwatched = true;
     rig.r->config.snapshot_log_entries = 100;
@@ -281,10 +267,9 @@ static void test_long_log_is_applied_over_several_turns(void **state)
     rig_close(&rig);
 }
 
-static void test_configuration_after_long_log_is_applied_immediately(void **state)
+TEST(test_configuration_after_long_log_is_applied_immediately)
 {
     enum { LAST = 1 + 2 * REPLICA_APPLY_WORK };
-    (void)state;
     rig_open(&rig, &three);
     receive_long_log(LAST - 1);
     struct bytes conf = rig_configuration(3, 1);
@@ -294,22 +279,4 @@ static void test_configuration_after_long_log_is_applied_immediately(void **stat
     assert_int_equal(replica_view(rig.r).applied_index, LAST + 1);
     free((void *)(uintptr_t)conf.data);
     rig_close(&rig);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_pending_commands_fail_when_leadership_is_lost),
-        cmocka_unit_test(test_small_entry_waits_for_a_larger_predecessor),
-        cmocka_unit_test(test_expensive_commands_are_applied_over_several_turns),
-        cmocka_unit_test(test_cluster_time_pauses_without_a_leader),
-        cmocka_unit_test(test_due_deadline_causes_exactly_one_tick),
-        cmocka_unit_test(test_follower_applies_entries_in_batches),
-        cmocka_unit_test(test_apply_batching_does_not_delay_a_read),
-        cmocka_unit_test(test_stalled_node_reads_its_input_before_campaigning),
-        cmocka_unit_test(test_follower_responds_while_its_disk_stalls),
-        cmocka_unit_test(test_long_log_is_applied_over_several_turns),
-        cmocka_unit_test(test_configuration_after_long_log_is_applied_immediately),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,8 @@
 /* Tests the replica's comparison of digests, which stops a node that has diverged. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 
 #include "raftstore/wire/frame.h"
 #include "tests/unit/raftstore/replica/test_replica_rig.h"
+#include "tests/unit/support/test.h"
 
 static struct rig rig;
 
@@ -36,10 +32,9 @@ static Hf__Digest lead_to_256(void)
     return *sent->digest;
 }
 
-static void test_leader_responds_once_to_a_burst_of_digests(void **state)
+TEST(test_leader_responds_once_to_a_burst_of_digests)
 {
     Hf__Digest m = lead_to_256();
-    (void)state;
     rig_forget(&rig);
     for (unsigned i = 0; i < 3; i++) {
         tell_digest(3, &m);
@@ -49,10 +44,9 @@ static void test_leader_responds_once_to_a_burst_of_digests(void **state)
     rig_close(&rig);
 }
 
-static void test_leader_stops_when_a_quorum_has_another_digest(void **state)
+TEST(test_leader_stops_when_a_quorum_has_another_digest)
 {
     Hf__Digest m = lead_to_256();
-    (void)state;
     tell_digest(3, &m);
     assert_string_equal(rig.fatal, "");
     m.lo ^= 1;
@@ -90,10 +84,9 @@ static void hear_leader(unsigned ms)
     }
 }
 
-static void test_follower_stops_when_a_quorum_has_another_digest(void **state)
+TEST(test_follower_stops_when_a_quorum_has_another_digest)
 {
     Hf__Digest right = HF__DIGEST__INIT, wrong = HF__DIGEST__INIT;
-    (void)state;
     struct lock_digest d = follow_to_256();
     right.index = wrong.index = 256;
     right.lo = d.lo;
@@ -120,14 +113,4 @@ static void test_follower_stops_when_a_quorum_has_another_digest(void **state)
     hear_leader(200);
     assert_string_not_equal(rig.fatal, "");
     rig_close(&rig);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_leader_responds_once_to_a_burst_of_digests),
-        cmocka_unit_test(test_leader_stops_when_a_quorum_has_another_digest),
-        cmocka_unit_test(test_follower_stops_when_a_quorum_has_another_digest),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

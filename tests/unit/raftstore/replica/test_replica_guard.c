@@ -1,14 +1,10 @@
 /* Tests each rule that protects the Raft core twice: enabled, and disabled to show the resulting
  * harm.  A rule without any effect fails this test. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "tests/unit/raftstore/replica/test_replica_rig.h"
+#include "tests/unit/support/test.h"
 
 #define OFF(rule) (UINT64_C(1) << (rule))
 
@@ -31,9 +27,8 @@ static unsigned vote_first(uint64_t rules_off)
     return early;
 }
 
-static void test_vote_is_durable_before_it_is_sent(void **state)
+TEST(test_vote_is_durable_before_it_is_sent)
 {
-    (void)state;
     assert_int_equal(vote_first(0), 0);
     assert_int_equal(vote_first(OFF(RULE_VOTE_FIRST)), 1);
 }
@@ -58,9 +53,8 @@ static uint64_t sole_term(uint64_t rules_off)
     return term;
 }
 
-static void test_sole_voter_starts_in_a_new_term(void **state)
+TEST(test_sole_voter_starts_in_a_new_term)
 {
-    (void)state;
     assert_int_equal(sole_term(0), 4);
     assert_int_equal(sole_term(OFF(RULE_SOLE_TERM)), 3);
 }
@@ -87,9 +81,8 @@ static uint64_t sole_timeout(uint64_t rules_off)
     return term;
 }
 
-static void test_sole_voter_increments_its_term_on_timeout(void **state)
+TEST(test_sole_voter_increments_its_term_on_timeout)
 {
-    (void)state;
     assert_int_equal(sole_timeout(0), 10);
     assert_int_equal(sole_timeout(OFF(RULE_SOLE_TIMEOUT)), 9);
 }
@@ -107,9 +100,8 @@ static enum raft_state sole_timeout_now(uint64_t rules_off)
     return v.state;
 }
 
-static void test_sole_voter_ignores_timeout_now(void **state)
+TEST(test_sole_voter_ignores_timeout_now)
 {
-    (void)state;
     assert_int_equal(sole_timeout_now(0), RAFT_FOLLOWER);
     assert_int_equal(sole_timeout_now(OFF(RULE_SOLE_TIMEOUT_NOW)), RAFT_LEADER);
 }
@@ -129,9 +121,8 @@ static uint64_t term_jump(uint64_t rules_off)
     return term;
 }
 
-static void test_excessive_term_jump_is_ignored(void **state)
+TEST(test_excessive_term_jump_is_ignored)
 {
-    (void)state;
     assert_int_equal(term_jump(0), 1);
     assert_int_equal(term_jump(OFF(RULE_TERM_JUMP)), REPLICA_INDEX_MAX);
 }
@@ -153,9 +144,8 @@ static enum raft_state sole_follows(uint64_t rules_off)
     return v.state;
 }
 
-static void test_sole_voter_does_not_follow_an_unknown_leader(void **state)
+TEST(test_sole_voter_does_not_follow_an_unknown_leader)
 {
-    (void)state;
     assert_int_equal(sole_follows(0), RAFT_LEADER);
     assert_int_equal(sole_follows(OFF(RULE_SOLE_FOLLOWS)), RAFT_FOLLOWER);
 }
@@ -173,9 +163,8 @@ static uint64_t one_leader(uint64_t rules_off)
     return leader_id;
 }
 
-static void test_second_leader_of_a_term_is_ignored(void **state)
+TEST(test_second_leader_of_a_term_is_ignored)
 {
-    (void)state;
     assert_int_equal(one_leader(0), 2);
     assert_int_equal(one_leader(OFF(RULE_ONE_LEADER)), 3);
 }
@@ -201,9 +190,8 @@ static bool committed(uint64_t rules_off, bool prev)
     return stopped;
 }
 
-static void test_conflict_with_committed_entries_does_not_stop_the_node(void **state)
+TEST(test_conflict_with_committed_entries_does_not_stop_the_node)
 {
-    (void)state;
     assert_false(committed(0, false));
     assert_false(committed(0, true));
     assert_true(committed(OFF(RULE_COMMITTED), false));
@@ -244,9 +232,8 @@ static bool dispute_leader(uint64_t rules_off)
     return stopped;
 }
 
-static void test_wrong_digest_from_one_follower_does_not_stop_the_node(void **state)
+TEST(test_wrong_digest_from_one_follower_does_not_stop_the_node)
 {
-    (void)state;
     assert_false(dispute_leader(0));
     assert_true(dispute_leader(OFF(RULE_DISPUTE_LEADER)));
 }
@@ -263,16 +250,15 @@ static uint64_t vote_result(uint64_t rules_off)
     return term;
 }
 
-static void test_follower_ignores_vote_results(void **state)
+TEST(test_follower_ignores_vote_results)
 {
-    (void)state;
     assert_int_equal(vote_result(0), 1);
     assert_int_equal(vote_result(OFF(RULE_VOTE_RESULT)), 7);
 }
 
 /* ---- Old terms --------------------------------------------------------------------------- */
 
-static void test_append_from_an_old_term_is_rejected(void **state)
+TEST(test_append_from_an_old_term_is_rejected)
 {
     struct raft_append_entries_result answer;
     const char *why;
@@ -281,7 +267,6 @@ static void test_append_from_an_old_term_is_rejected(void **state)
         .server_id = 2,
         .append_entries = {.term = 3, .prev_log_index = 1, .prev_log_term = 1},
     };
-    (void)state;
     rig_open(&rig, &(struct rig_stored){.term = 5, .n_voters = 3});
     rig_append(&rig, 2, 3, 1, 1, 1, NULL, 0);
     const Hf__PeerFrame *f = rig_last(&rig, 2, HF__PEER_FRAME__BODY_APPEND_ENTRIES_RESULT);
@@ -311,9 +296,8 @@ static unsigned stale_image(uint64_t rules_off)
     return answers;
 }
 
-static void test_snapshot_from_an_old_term_is_not_acknowledged(void **state)
+TEST(test_snapshot_from_an_old_term_is_not_acknowledged)
 {
-    (void)state;
     assert_int_equal(stale_image(0), 0);
     assert_int_equal(stale_image(OFF(RULE_STALE_TERM)), 1);
 }
@@ -330,9 +314,8 @@ static uint64_t result_bound(uint64_t rules_off)
     return commit;
 }
 
-static void test_acknowledgement_beyond_the_log_is_ignored(void **state)
+TEST(test_acknowledgement_beyond_the_log_is_ignored)
 {
-    (void)state;
     assert_int_equal(result_bound(0), 1);
     assert_int_equal(result_bound(OFF(RULE_RESULT_BOUND)), 2);
 }
@@ -357,9 +340,8 @@ static enum guard_verdict same_term_leader(uint64_t rules_off)
     return verdict;
 }
 
-static void test_leader_ignores_another_leader_of_its_term(void **state)
+TEST(test_leader_ignores_another_leader_of_its_term)
 {
-    (void)state;
     assert_int_equal(same_term_leader(0), GUARD_DROP);
     assert_int_equal(same_term_leader(OFF(RULE_SAME_TERM_LEADER)), GUARD_PASS);
     rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 3});
@@ -412,10 +394,9 @@ static uint64_t last_acknowledged(void)
     return f->append_entries_result->last_log_index;
 }
 
-static void test_append_skips_compacted_entries(void **state)
+TEST(test_append_skips_compacted_entries)
 {
     Hf__Entry entries[35];
-    (void)state;
     assert_int_equal(prev_compacted(0), 30);
     assert_int_equal(prev_compacted(OFF(RULE_PREV_COMPACTED)), 0);
     open_compacted(0);
@@ -448,9 +429,8 @@ static bool late_rejection(uint64_t rules_off)
     return back;
 }
 
-static void test_late_rejection_does_not_rewind_replication(void **state)
+TEST(test_late_rejection_does_not_rewind_replication)
 {
-    (void)state;
     assert_false(late_rejection(0));
     assert_true(late_rejection(OFF(RULE_LATE_REJECTION)));
 }
@@ -470,9 +450,8 @@ static uint64_t change_first(uint64_t rules_off)
     return index;
 }
 
-static void test_configuration_in_a_batch_gets_its_own_index(void **state)
+TEST(test_configuration_in_a_batch_gets_its_own_index)
 {
-    (void)state;
     assert_int_equal(change_first(0), 3);
     assert_int_equal(change_first(OFF(RULE_CHANGE_FIRST)), 1);
 }
@@ -495,9 +474,8 @@ static unsigned conf_rollback(uint64_t rules_off)
     return n;
 }
 
-static void test_truncation_restores_the_previous_configuration(void **state)
+TEST(test_truncation_restores_the_previous_configuration)
 {
-    (void)state;
     assert_int_equal(conf_rollback(0), 4);
     assert_int_equal(conf_rollback(OFF(RULE_CONF_ROLLBACK)), 3);
 }
@@ -523,9 +501,8 @@ static uint64_t cap_writes(uint64_t rules_off)
     return stored;
 }
 
-static void test_replaced_entry_is_not_acknowledged(void **state)
+TEST(test_replaced_entry_is_not_acknowledged)
 {
-    (void)state;
     assert_int_equal(cap_writes(0), 2);
     assert_int_equal(cap_writes(OFF(RULE_CAP_WRITES)), 3);
 }
@@ -542,9 +519,8 @@ static uint64_t commit_max(uint64_t rules_off)
     return commit;
 }
 
-static void test_commit_index_never_decreases(void **state)
+TEST(test_commit_index_never_decreases)
 {
-    (void)state;
     assert_int_equal(commit_max(0), 5);
     assert_int_equal(commit_max(OFF(RULE_COMMIT_MAX)), 3);
 }
@@ -577,17 +553,15 @@ static unsigned images_sent(uint64_t rules_off)
     return n;
 }
 
-static void test_follower_is_sent_one_snapshot_at_a_time(void **state)
+TEST(test_follower_is_sent_one_snapshot_at_a_time)
 {
-    (void)state;
     assert_int_equal(images_sent(0), 1);
     assert_int_equal(images_sent(OFF(RULE_SNAPSHOT_REJECTION)), 1);
     assert_true(images_sent(OFF(RULE_SNAPSHOT_REJECTION) | OFF(RULE_ONE_SNAPSHOT)) > 1);
 }
 
-static void test_rejected_heartbeat_does_not_resend_the_snapshot(void **state)
+TEST(test_rejected_heartbeat_does_not_resend_the_snapshot)
 {
-    (void)state;
     assert_int_equal(images_sent(OFF(RULE_ONE_SNAPSHOT)), 1);
     assert_true(images_sent(OFF(RULE_ONE_SNAPSHOT) | OFF(RULE_SNAPSHOT_REJECTION)) > 1);
 }
@@ -609,9 +583,8 @@ static bool installing(uint64_t rules_off)
     return dropped;
 }
 
-static void test_second_snapshot_is_refused_during_an_install(void **state)
+TEST(test_second_snapshot_is_refused_during_an_install)
 {
-    (void)state;
     assert_true(installing(0));
     assert_false(installing(OFF(RULE_INSTALLING)));
 }
@@ -653,9 +626,8 @@ static unsigned heartbeat_rate(uint64_t rules_off)
     return turns;
 }
 
-static void test_spare_node_does_not_cause_a_heartbeat_busy_loop(void **state)
+TEST(test_spare_node_does_not_cause_a_heartbeat_busy_loop)
 {
-    (void)state;
     assert_uint_in_range(heartbeat_rate(0), 5, 40);
     assert_uint_in_range(heartbeat_rate(OFF(RULE_HEARTBEAT_RATE)), 500, 1000);
 }
@@ -692,9 +664,8 @@ static unsigned read_round(uint64_t rules_off)
 }
 
 /* Only a leader that knows what is committed may leave the confirmation to the client. */
-static void test_only_a_ready_leader_serves_unconfirmed_reads(void **state)
+TEST(test_only_a_ready_leader_serves_unconfirmed_reads)
 {
-    (void)state;
     rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 3});
     assert_false(replica_read_unconfirmed(rig.r));
     rig_elect(&rig);
@@ -709,18 +680,16 @@ static void test_only_a_ready_leader_serves_unconfirmed_reads(void **state)
     rig_close(&rig);
 }
 
-static void test_read_waits_for_quorum_confirmation(void **state)
+TEST(test_read_waits_for_quorum_confirmation)
 {
-    (void)state;
     assert_int_equal(read_round(0), 0);
     assert_int_equal(read_round(OFF(RULE_READ_ROUND)), 1);
 }
 
-static void test_probe_from_a_deposed_leader_is_not_confirmed(void **state)
+TEST(test_probe_from_a_deposed_leader_is_not_confirmed)
 {
     Hf__PeerFrame f = HF__PEER_FRAME__INIT;
     Hf__ReadProbe m = HF__READ_PROBE__INIT;
-    (void)state;
     f.body_case = HF__PEER_FRAME__BODY_READ_PROBE;
     f.read_probe = &m;
     rig_open(&rig, &(struct rig_stored){.term = 3, .n_voters = 3});
@@ -732,12 +701,11 @@ static void test_probe_from_a_deposed_leader_is_not_confirmed(void **state)
     rig_close(&rig);
 }
 
-static void test_probe_does_not_confirm_a_later_read(void **state)
+TEST(test_probe_does_not_confirm_a_later_read)
 {
     Hf__PeerFrame f = HF__PEER_FRAME__INIT;
     Hf__ReadProbeResult m = HF__READ_PROBE_RESULT__INIT;
     const Hf__ReadProbe *probes[2];
-    (void)state;
     f.body_case = HF__PEER_FRAME__BODY_READ_PROBE_RESULT;
     f.read_probe_result = &m;
     rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 3});
@@ -779,45 +747,8 @@ static uint64_t own_stamp(uint64_t rules_off)
     return apart;
 }
 
-static void test_batched_commands_keep_their_own_timestamps(void **state)
+TEST(test_batched_commands_keep_their_own_timestamps)
 {
-    (void)state;
     assert_int_equal(own_stamp(0), 50 * RIG_MS);
     assert_int_equal(own_stamp(OFF(RULE_OWN_STAMP)), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_vote_is_durable_before_it_is_sent),
-        cmocka_unit_test(test_sole_voter_starts_in_a_new_term),
-        cmocka_unit_test(test_sole_voter_increments_its_term_on_timeout),
-        cmocka_unit_test(test_sole_voter_ignores_timeout_now),
-        cmocka_unit_test(test_follower_ignores_vote_results),
-        cmocka_unit_test(test_append_from_an_old_term_is_rejected),
-        cmocka_unit_test(test_snapshot_from_an_old_term_is_not_acknowledged),
-        cmocka_unit_test(test_acknowledgement_beyond_the_log_is_ignored),
-        cmocka_unit_test(test_leader_ignores_another_leader_of_its_term),
-        cmocka_unit_test(test_append_skips_compacted_entries),
-        cmocka_unit_test(test_late_rejection_does_not_rewind_replication),
-        cmocka_unit_test(test_configuration_in_a_batch_gets_its_own_index),
-        cmocka_unit_test(test_truncation_restores_the_previous_configuration),
-        cmocka_unit_test(test_replaced_entry_is_not_acknowledged),
-        cmocka_unit_test(test_commit_index_never_decreases),
-        cmocka_unit_test(test_follower_is_sent_one_snapshot_at_a_time),
-        cmocka_unit_test(test_rejected_heartbeat_does_not_resend_the_snapshot),
-        cmocka_unit_test(test_second_snapshot_is_refused_during_an_install),
-        cmocka_unit_test(test_spare_node_does_not_cause_a_heartbeat_busy_loop),
-        cmocka_unit_test(test_read_waits_for_quorum_confirmation),
-        cmocka_unit_test(test_probe_from_a_deposed_leader_is_not_confirmed),
-        cmocka_unit_test(test_probe_does_not_confirm_a_later_read),
-        cmocka_unit_test(test_only_a_ready_leader_serves_unconfirmed_reads),
-        cmocka_unit_test(test_batched_commands_keep_their_own_timestamps),
-        cmocka_unit_test(test_excessive_term_jump_is_ignored),
-        cmocka_unit_test(test_sole_voter_does_not_follow_an_unknown_leader),
-        cmocka_unit_test(test_second_leader_of_a_term_is_ignored),
-        cmocka_unit_test(test_conflict_with_committed_entries_does_not_stop_the_node),
-        cmocka_unit_test(test_wrong_digest_from_one_follower_does_not_stop_the_node),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,24 +1,19 @@
 /* Tests the replica's handling of invalid messages. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 
 #include "raftstore/base/random.h"
 #include "raftstore/wire/frame.h"
 #include "tests/unit/raftstore/replica/test_replica_rig.h"
+#include "tests/unit/support/test.h"
 
 static struct rig rig;
 
 static const struct rig_stored three = {.term = 1, .n_voters = 3};
 
-static void test_invalid_messages_are_dropped(void **state)
+TEST(test_invalid_messages_are_dropped)
 {
     Hf__Entry e = rig_entry(2);
     Hf__PeerFrame f = HF__PEER_FRAME__INIT;
     Hf__RequestVote vote = HF__REQUEST_VOTE__INIT;
-    (void)state;
     rig_open(&rig, &three);
     rig_append(&rig, 2, 0, 0, 0, 0, NULL, 0); /* Term 0. */
     rig_append(&rig, 2, UINT64_MAX, 1, 1, 1, NULL, 0);
@@ -115,11 +110,10 @@ static void random_frame(struct random *random, struct buf *packed)
     pack_add(packed, &f.base);
 }
 
-static void test_random_frames_do_not_crash_the_replica(void **state)
+TEST(test_random_frames_do_not_crash_the_replica)
 {
     struct random random = {7};
     struct buf packed = BUF_INIT;
-    (void)state;
     for (unsigned round = 0; round < 200; round++) {
         rig_open(&rig, &three);
         if (round % 2 == 0)
@@ -143,13 +137,4 @@ static void test_random_frames_do_not_crash_the_replica(void **state)
         rig_close(&rig);
     }
     buf_deinit(&packed);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_invalid_messages_are_dropped),
-        cmocka_unit_test(test_random_frames_do_not_crash_the_replica),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,10 @@
 /* Tests when the leader closes lapsed sessions, and that it never closes one that has resumed. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
-
-#include <cmocka.h>
 
 #include "raftstore/lock/view.h"
 #include "raftstore/wire/level.h"
 #include "tests/unit/raftstore/replica/test_replica_rig.h"
+#include "tests/unit/support/test.h"
 
 #define QUOTA     10u
 #define TTL_MS    10u
@@ -97,9 +93,8 @@ static bool exists_after(uint64_t ms, uint64_t id)
     return lock_find_session(rig.r->table, id, &s);
 }
 
-static void test_session_is_closed_after_a_day(void **state)
+TEST(test_session_is_closed_after_a_day, setup, teardown)
 {
-    (void)state;
     uint64_t mount = open_session(MOUNT, 1000, "a", 1), job = open_session(JOB, 1001, "b", 1);
     assert_true(exists_after(DAY_MS - MINUTE_MS, mount));
     assert_true(exists_after(0, job));
@@ -107,9 +102,8 @@ static void test_session_is_closed_after_a_day(void **state)
     assert_false(exists_after(0, job));
 }
 
-static void test_job_is_closed_promptly_only_if_its_user_is_near_a_quota(void **state)
+TEST(test_job_is_closed_promptly_only_if_its_user_is_near_a_quota, setup, teardown)
 {
-    (void)state;
     uint64_t locks = open_session(JOB, 1000, "a", QUOTA / 2);
     uint64_t directories = open_session(JOB, 1001, "b/2/3/4/5/", 1);
     uint64_t modest = open_session(JOB, 1002, "c", QUOTA / 2 - 1);
@@ -120,17 +114,15 @@ static void test_job_is_closed_promptly_only_if_its_user_is_near_a_quota(void **
     assert_int_equal(lock_quota(rig.r->table, LOCK_RESOURCE_DIRECTORIES).n_users, 0);
 }
 
-static void test_mount_near_a_quota_has_a_minute_to_resume(void **state)
+TEST(test_mount_near_a_quota_has_a_minute_to_resume, setup, teardown)
 {
-    (void)state;
     uint64_t id = open_session(MOUNT, 1000, "a", QUOTA);
     assert_true(exists_after(MINUTE_MS - 1000, id));
     assert_false(exists_after(2000, id));
 }
 
-static void test_job_is_closed_promptly_if_the_table_is_nearly_full(void **state)
+TEST(test_job_is_closed_promptly_if_the_table_is_nearly_full, setup, teardown)
 {
-    (void)state;
     uint64_t id = open_session(JOB, 1000, "a", 1);
     assert_true(exists_after(TTL_MS, id));
     struct lock_command level = {
@@ -143,9 +135,8 @@ static void test_job_is_closed_promptly_if_the_table_is_nearly_full(void **state
     assert_false(exists_after(0, id));
 }
 
-static void test_search_continues_beyond_sessions_that_stay(void **state)
+TEST(test_search_continues_beyond_sessions_that_stay, setup, teardown)
 {
-    (void)state;
     char prefix[32];
     for (unsigned i = 0; i < 9000; i++) {
         (void)snprintf(prefix, sizeof prefix, "modest-%u-", i);
@@ -189,21 +180,18 @@ static void check_keepalive_wins(bool is_logged)
     check_resume_wins(&c, c.session_id, is_logged);
 }
 
-static void test_queued_keepalive_prevents_the_close(void **state)
+TEST(test_queued_keepalive_prevents_the_close, setup, teardown)
 {
-    (void)state;
     check_keepalive_wins(false);
 }
 
-static void test_uncommitted_keepalive_prevents_the_close(void **state)
+TEST(test_uncommitted_keepalive_prevents_the_close, setup, teardown)
 {
-    (void)state;
     check_keepalive_wins(true);
 }
 
-static void test_retry_of_the_open_prevents_the_close(void **state)
+TEST(test_retry_of_the_open_prevents_the_close, setup, teardown)
 {
-    (void)state;
     Hf__Command c = HF__COMMAND__INIT;
     c.op = LOCK_OP_SESSION_OPEN;
     c.ttl_ms = TTL_MS;
@@ -213,21 +201,4 @@ static void test_retry_of_the_open_prevents_the_close(void **state)
     c.owner = pack_binary(bytes_str("owner"));
     c.session_number = lock_next_session_number(rig.r->table);
     check_resume_wins(&c, open_session(JOB, 1000, "a", 1), false);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_session_is_closed_after_a_day),
-        TEST(test_job_is_closed_promptly_only_if_its_user_is_near_a_quota),
-        TEST(test_mount_near_a_quota_has_a_minute_to_resume),
-        TEST(test_job_is_closed_promptly_if_the_table_is_nearly_full),
-        TEST(test_search_continues_beyond_sessions_that_stay),
-        TEST(test_queued_keepalive_prevents_the_close),
-        TEST(test_uncommitted_keepalive_prevents_the_close),
-        TEST(test_retry_of_the_open_prevents_the_close),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

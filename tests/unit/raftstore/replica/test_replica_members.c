@@ -1,15 +1,11 @@
 /* Tests cluster bootstrap, feature level agreement and membership changes. */
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "raftstore/wire/frame.h"
 #include "tests/unit/raftstore/replica/test_replica_rig.h"
+#include "tests/unit/support/test.h"
 
 static struct rig rig;
 
@@ -28,10 +24,9 @@ static unsigned missing(uint64_t *ret_first)
 }
 
 /* Two empty nodes cannot know whether the third one has data. */
-static void test_bootstrap_waits_for_all_voters(void **state)
+TEST(test_bootstrap_waits_for_all_voters)
 {
     uint64_t first;
-    (void)state;
     rig_open(&rig, &founder);
     assert_int_equal(missing(&first), 2);
     rig_vote_request(&rig, 2, 2, 1, 1);
@@ -56,10 +51,9 @@ static void test_bootstrap_waits_for_all_voters(void **state)
 }
 
 /* A peer that has voted, or has more than the first entry, proves that the cluster exists. */
-static void test_existing_cluster_ends_the_bootstrap_wait(void **state)
+TEST(test_existing_cluster_ends_the_bootstrap_wait)
 {
     uint64_t first;
-    (void)state;
     rig_open(&rig, &founder);
     rig_vote_request(&rig, 2, 7, 5, 6);
     assert_true(rig_last(&rig, 2, HF__PEER_FRAME__BODY_REQUEST_VOTE_RESULT)
@@ -111,11 +105,10 @@ static enum replica_status submit_newer(void)
 
 /* The level rises after all voters and standbys have supported it for a while, unless an
  * operator holds it back. */
-static void test_feature_level_rises_when_all_members_support_it(void **state)
+TEST(test_feature_level_rises_when_all_members_support_it)
 {
     const struct rig_stored stored = {
         .n_voters = 3, .n_standbys = 1, .level_newest = 1, .level_wait_ms = 50};
-    (void)state;
     rig_open(&rig, &stored);
     rig_ready(&rig);
     pass_and_ack(100);
@@ -155,10 +148,9 @@ static void test_feature_level_rises_when_all_members_support_it(void **state)
 }
 
 /* A new cluster need not wait, because it has no older version to roll back to. */
-static void test_new_cluster_raises_feature_level_immediately(void **state)
+TEST(test_new_cluster_raises_feature_level_immediately)
 {
     const struct rig_stored stored = {.n_voters = 3, .level_newest = 1, .level_wait_ms = 600000};
-    (void)state;
     rig_open(&rig, &stored);
     rig_ready(&rig);
     tell_level(2, true, 1, false);
@@ -171,13 +163,12 @@ static void test_new_cluster_raises_feature_level_immediately(void **state)
 }
 
 /* A node must stop if it does not support the cluster's feature level. */
-static void test_unsupported_feature_level_stops_the_node(void **state)
+TEST(test_unsupported_feature_level_stops_the_node)
 {
     static uint8_t data[ENTRY_HEAD_BYTES + 16];
     const uint8_t raise[] = {0x08, LOCK_OP_LEVEL, 0xf0, 0x01, 2};
     const struct rig_stored stored = {.n_voters = 3, .level_newest = 1};
     Hf__Entry entry = HF__ENTRY__INIT;
-    (void)state;
     uint8_t *end = entry_put_command(entry_put_head(data, 0), bytes_of(raise, sizeof raise), 0);
     entry.term = 2;
     entry.type = RAFT_COMMAND;
@@ -211,9 +202,8 @@ static const char *address_of(uint64_t id)
 }
 
 /* If the new address is wrong, a quorum must remain to correct it. */
-static void test_address_change_must_preserve_the_quorum(void **state)
+TEST(test_address_change_must_preserve_the_quorum)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     assert_int_equal(replica_member_move(rig.r, rig.now_ns, 1, 9, "x:1,x:2"), REPLICA_OK);
@@ -243,9 +233,8 @@ static void test_address_change_must_preserve_the_quorum(void **state)
     rig_close(&rig);
 }
 
-static void test_invalid_membership_changes_are_refused(void **state)
+TEST(test_invalid_membership_changes_are_refused)
 {
-    (void)state;
     rig_open(&rig, &three);
     assert_int_equal(replica_member_remove(rig.r, rig.now_ns, 1, 2), REPLICA_NOT_LEADER);
     rig_ready(&rig);
@@ -270,9 +259,8 @@ static void test_invalid_membership_changes_are_refused(void **state)
     rig_close(&rig);
 }
 
-static void test_new_member_joins_as_standby_and_is_promoted(void **state)
+TEST(test_new_member_joins_as_standby_and_is_promoted)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     ack_voters();
@@ -309,9 +297,8 @@ static void pass_without_voter_3(void)
 
 /* With one of three voters down, adding a fourth makes an election need every live voter. The
  * fourth does not vote until it learns of its promotion, so the cluster could stall. */
-static void test_promotion_is_refused_while_a_voter_is_down(void **state)
+TEST(test_promotion_is_refused_while_a_voter_is_down)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     ack_voters();
@@ -333,9 +320,8 @@ static void test_promotion_is_refused_while_a_voter_is_down(void **state)
     rig_close(&rig);
 }
 
-static void test_leadership_transfer_redirects_queued_commands(void **state)
+TEST(test_leadership_transfer_redirects_queued_commands)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     ack_voters();
@@ -353,9 +339,8 @@ static void test_leadership_transfer_redirects_queued_commands(void **state)
     rig_close(&rig);
 }
 
-static void test_leader_resumes_after_a_failed_transfer(void **state)
+TEST(test_leader_resumes_after_a_failed_transfer)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     ack_voters();
@@ -369,22 +354,4 @@ static void test_leader_resumes_after_a_failed_transfer(void **state)
     assert_int_equal(admin_last(), REPLICA_REFUSED);
     assert_int_equal(rig.commands[0].status, REPLICA_OK); /* The old leader commits the command. */
     rig_close(&rig);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_bootstrap_waits_for_all_voters),
-        cmocka_unit_test(test_existing_cluster_ends_the_bootstrap_wait),
-        cmocka_unit_test(test_feature_level_rises_when_all_members_support_it),
-        cmocka_unit_test(test_new_cluster_raises_feature_level_immediately),
-        cmocka_unit_test(test_unsupported_feature_level_stops_the_node),
-        cmocka_unit_test(test_address_change_must_preserve_the_quorum),
-        cmocka_unit_test(test_invalid_membership_changes_are_refused),
-        cmocka_unit_test(test_new_member_joins_as_standby_and_is_promoted),
-        cmocka_unit_test(test_promotion_is_refused_while_a_voter_is_down),
-        cmocka_unit_test(test_leadership_transfer_redirects_queued_commands),
-        cmocka_unit_test(test_leader_resumes_after_a_failed_transfer),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,10 @@
 /* Tests how the replica batches commands into log entries, and when it rejects them. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 
 #include "raftstore/lock/view.h"
 #include "raftstore/wire/level.h"
 #include "raftstore/wire/pack.h"
 #include "tests/unit/raftstore/replica/test_replica_rig.h"
+#include "tests/unit/support/test.h"
 
 static struct rig rig;
 
@@ -16,9 +12,8 @@ static const struct rig_stored three = {.term = 1, .n_voters = 3};
 
 /* ---- Group commit ------------------------------------------------------------------------ */
 
-static void test_queued_commands_share_one_log_entry(void **state)
+TEST(test_queued_commands_share_one_log_entry)
 {
-    (void)state;
     rig_open(&rig, &three);
     assert_int_equal(rig_submit(&rig, 1), REPLICA_NOT_LEADER);
     rig_ready(&rig);
@@ -69,9 +64,8 @@ static bool ask_for_held(const char *owner, uint64_t wait_ms)
     return made;
 }
 
-static void test_acquire_that_will_block_is_delayed_for_batching(void **state)
+TEST(test_acquire_that_will_block_is_delayed_for_batching)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     rig_hold_locks(rig.r->table, 1);
@@ -95,10 +89,9 @@ static void test_acquire_that_will_block_is_delayed_for_batching(void **state)
     rig_close(&rig);
 }
 
-static void test_full_queue_rejects_commands(void **state)
+TEST(test_full_queue_rejects_commands)
 {
     unsigned n = 0;
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     while (rig_submit(&rig, n + 1) == REPLICA_OK)
@@ -111,12 +104,11 @@ static void test_full_queue_rejects_commands(void **state)
 }
 
 /* As the queue fills, acquires are rejected first, then renewals and releases, then keepalives. */
-static void test_urgent_commands_have_a_higher_queue_limit(void **state)
+TEST(test_urgent_commands_have_a_higher_queue_limit)
 {
     static const unsigned room[] = {
         [REPLICA_ORDINARY] = 8, [REPLICA_UPKEEP] = 10, [REPLICA_KEEPALIVE] = 12};
     unsigned n = 0;
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     for (enum replica_urgency u = REPLICA_ORDINARY; u <= REPLICA_KEEPALIVE; u++) {
@@ -129,9 +121,8 @@ static void test_urgent_commands_have_a_higher_queue_limit(void **state)
 }
 
 /* When the oldest command has waited too long, new ones are rejected until the queue drains. */
-static void test_stalled_queue_rejects_ordinary_commands(void **state)
+TEST(test_stalled_queue_rejects_ordinary_commands)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     for (unsigned i = 1; i <= 5; i++)
@@ -213,7 +204,7 @@ static unsigned keepalive_delay_ms(uint64_t session_id)
     return ms;
 }
 
-static void test_keepalive_delay_depends_on_ttl_and_idle_time(void **state)
+TEST(test_keepalive_delay_depends_on_ttl_and_idle_time)
 {
     static const struct {
         uint64_t ttl_ms, idle_ms;
@@ -224,7 +215,6 @@ static void test_keepalive_delay_depends_on_ttl_and_idle_time(void **state)
         {60000, 32, 1},     /* A short TTL with a long grace period. */
         {1000, 500, 0},     /* A late keepalive. */
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct lock_session_view s;
         uint64_t id = open_with_session(cases[i].ttl_ms, cases[i].idle_ms);
@@ -237,9 +227,8 @@ static void test_keepalive_delay_depends_on_ttl_and_idle_time(void **state)
     }
 }
 
-static void test_command_flushes_delayed_keepalives(void **state)
+TEST(test_command_flushes_delayed_keepalives)
 {
-    (void)state;
     uint64_t id = open_with_session(10000, 3333), last = replica_view(rig.r).last_index;
     for (unsigned i = 0; i < 3; i++)
         submit_session_command(LOCK_OP_SESSION_KEEPALIVE, id, 0);
@@ -251,9 +240,8 @@ static void test_command_flushes_delayed_keepalives(void **state)
     rig_close(&rig);
 }
 
-static void test_keepalive_does_not_delay_expiry(void **state)
+TEST(test_keepalive_does_not_delay_expiry)
 {
-    (void)state;
     uint64_t id = open_with_session(10000, 3000);
     submit_session_command(LOCK_OP_SESSION_OPEN, 0, 200);
     pass_acknowledged(190);
@@ -268,9 +256,8 @@ static void test_keepalive_does_not_delay_expiry(void **state)
     rig_close(&rig);
 }
 
-static void test_first_keepalive_of_term_is_not_delayed(void **state)
+TEST(test_first_keepalive_of_term_is_not_delayed)
 {
-    (void)state;
     uint64_t id = open_with_session(10000, 3333);
     propose_leader_end(rig.r);
     propose_leader_begin(rig.r);
@@ -293,9 +280,8 @@ static void open_with_due_leases(unsigned n)
     rig.r->lead.base_stamp_ns = lock_next_deadline_ns(rig.r->table);
 }
 
-static void test_ticks_drain_due_deadlines(void **state)
+TEST(test_ticks_drain_due_deadlines)
 {
-    (void)state;
     open_with_due_leases(20000);
     for (unsigned i = 0; lock_counts(rig.r->table).holds > 0; i++) {
         uint64_t last = replica_view(rig.r).last_index;
@@ -310,9 +296,8 @@ static void test_ticks_drain_due_deadlines(void **state)
     rig_close(&rig);
 }
 
-static void test_pending_tick_ends_with_the_term(void **state)
+TEST(test_pending_tick_ends_with_the_term)
 {
-    (void)state;
     open_with_due_leases(1);
     (void)rig_flush(&rig);
     assert_true(rig.r->lead.tick_pending);
@@ -320,22 +305,4 @@ static void test_pending_tick_ends_with_the_term(void **state)
     assert_int_equal(replica_view(rig.r).state, RAFT_FOLLOWER);
     assert_false(rig.r->lead.tick_pending);
     rig_close(&rig);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_queued_commands_share_one_log_entry),
-        cmocka_unit_test(test_acquire_that_will_block_is_delayed_for_batching),
-        cmocka_unit_test(test_full_queue_rejects_commands),
-        cmocka_unit_test(test_urgent_commands_have_a_higher_queue_limit),
-        cmocka_unit_test(test_stalled_queue_rejects_ordinary_commands),
-        cmocka_unit_test(test_keepalive_delay_depends_on_ttl_and_idle_time),
-        cmocka_unit_test(test_command_flushes_delayed_keepalives),
-        cmocka_unit_test(test_keepalive_does_not_delay_expiry),
-        cmocka_unit_test(test_first_keepalive_of_term_is_not_delayed),
-        cmocka_unit_test(test_ticks_drain_due_deadlines),
-        cmocka_unit_test(test_pending_tick_ends_with_the_term),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,8 @@
 /* Tests that the leader fits the replicated quotas to the memory of the voters. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 
 #include "raftstore/lock/view.h"
 #include "tests/unit/raftstore/replica/test_replica_rig.h"
+#include "tests/unit/support/test.h"
 
 #define MIB (UINT64_C(1) << 20)
 
@@ -55,9 +51,8 @@ static uint64_t holds_quota(void)
     return lock_quota(replica_table(rig.r), LOCK_RESOURCE_HOLDS).quota;
 }
 
-static void test_smallest_voter_decides_the_quota(void **state)
+TEST(test_smallest_voter_decides_the_quota, setup, teardown)
 {
-    (void)state;
     report_memory(4, 64 * MIB);
     assert_int_equal(holds_quota(), lock_limits_default().holds_max);
     assert_false(replica_quota_is_by_memory(rig.r, LOCK_RESOURCE_HOLDS));
@@ -70,9 +65,8 @@ static void test_smallest_voter_decides_the_quota(void **state)
     assert_true(replica_quota_is_by_memory(rig.r, LOCK_RESOURCE_HOLDS));
 }
 
-static void test_small_change_costs_no_log_entry(void **state)
+TEST(test_small_change_costs_no_log_entry, setup, teardown)
 {
-    (void)state;
     report_memory(2, 256 * MIB);
     uint64_t index = replica_view(rig.r).last_index;
     report_memory(2, 250 * MIB);
@@ -81,23 +75,12 @@ static void test_small_change_costs_no_log_entry(void **state)
     assert_int_equal(replica_view(rig.r).last_index, index);
 }
 
-static void test_quota_rises_at_most_once_a_second(void **state)
+TEST(test_quota_rises_at_most_once_a_second, setup, teardown)
 {
-    (void)state;
     report_memory(2, 256 * MIB);
     uint64_t low = holds_quota();
     report_memory(2, 65536 * MIB);
     assert_int_equal(holds_quota(), low);
     pass_and_ack(1000);
     assert_int_equal(holds_quota(), lock_limits_default().holds_max);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_smallest_voter_decides_the_quota, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_small_change_costs_no_log_entry, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_quota_rises_at_most_once_a_second, setup, teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

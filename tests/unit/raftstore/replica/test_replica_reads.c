@@ -1,23 +1,18 @@
 /* Tests the replica's reads on a follower and without a quorum. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 
 #include "raftstore/wire/frame.h"
 #include "tests/unit/raftstore/replica/test_replica_rig.h"
+#include "tests/unit/support/test.h"
 
 static struct rig rig;
 
 static const struct rig_stored three = {.term = 1, .n_voters = 3};
 
-static void test_follower_read_waits_for_the_read_index(void **state)
+TEST(test_follower_read_waits_for_the_read_index)
 {
     Hf__Entry entries[2] = {rig_entry(2), rig_entry(2)};
     Hf__PeerFrame f = HF__PEER_FRAME__INIT;
     Hf__ReadIndexResult m = HF__READ_INDEX_RESULT__INIT;
-    (void)state;
     rig_open(&rig, &three);
     assert_int_equal(replica_read(rig.r, rig.now_ns, 5, rig.now_ns + 100 * RIG_MS), REPLICA_OK);
     (void)rig_flush(&rig);
@@ -41,12 +36,11 @@ static void test_follower_read_waits_for_the_read_index(void **state)
 }
 
 /* A response to the first request is valid even if it arrives after the retry. */
-static void test_read_index_response_is_accepted_after_a_retry(void **state)
+TEST(test_read_index_response_is_accepted_after_a_retry)
 {
     Hf__Entry entries[1] = {rig_entry(2)};
     Hf__PeerFrame f = HF__PEER_FRAME__INIT;
     Hf__ReadIndexResult m = HF__READ_INDEX_RESULT__INIT;
-    (void)state;
     rig_open(&rig, &three);
     assert_int_equal(replica_read(rig.r, rig.now_ns, 5, rig.now_ns + 400 * RIG_MS), REPLICA_OK);
     rig_append(&rig, 2, 2, 1, 1, 1, entries, 1);
@@ -67,9 +61,8 @@ static void test_read_index_response_is_accepted_after_a_retry(void **state)
     rig_close(&rig);
 }
 
-static void test_read_without_quorum_times_out(void **state)
+TEST(test_read_without_quorum_times_out)
 {
-    (void)state;
     rig_open(&rig, &three);
     assert_int_equal(replica_read(rig.r, rig.now_ns, 5, rig.now_ns + 100 * RIG_MS), REPLICA_OK);
     rig_pass(&rig, 99);
@@ -78,14 +71,4 @@ static void test_read_without_quorum_times_out(void **state)
     assert_int_equal(rig.n_reads, 1);
     assert_int_equal(rig.reads[0].status, REPLICA_NO_QUORUM);
     rig_close(&rig);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_follower_read_waits_for_the_read_index),
-        cmocka_unit_test(test_read_index_response_is_accepted_after_a_retry),
-        cmocka_unit_test(test_read_without_quorum_times_out),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,9 @@
 #include "tests/unit/raftstore/replica/test_replica_rig.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 /* ---- Outputs ----------------------------------------------------------------------------- */
 

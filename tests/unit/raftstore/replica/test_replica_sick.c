@@ -1,13 +1,9 @@
 /* Catching up, giving way, and the clocks of a new leader.  `sim --lasting` tests elections. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 
 #include "raftstore/base/progress.h"
 #include "raftstore/lock/view.h"
 #include "tests/unit/raftstore/replica/test_replica_rig.h"
+#include "tests/unit/support/test.h"
 
 static struct rig rig;
 static const struct rig_stored three = {.term = 1, .n_voters = 3};
@@ -36,9 +32,8 @@ static size_t entries_sent_in_a_second(void)
     return n;
 }
 
-static void test_entry_is_sent_again_only_after_a_rejection(void **state)
+TEST(test_entry_is_sent_again_only_after_a_rejection)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     rig_ack_all(&rig, 3);
@@ -52,9 +47,8 @@ static void test_entry_is_sent_again_only_after_a_rejection(void **state)
     rig_close(&rig);
 }
 
-static void test_leader_that_refuses_clients_gives_way_only_to_a_better_node(void **state)
+TEST(test_leader_that_refuses_clients_gives_way_only_to_a_better_node)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     replica_set_refuses_clients(rig.r, true);
@@ -97,16 +91,14 @@ static bool gives_way_during_write(unsigned followers_ms, unsigned leader_ms, bo
     return gives_way;
 }
 
-static void test_slow_leader_gives_way_only_to_much_faster_followers(void **state)
+TEST(test_slow_leader_gives_way_only_to_much_faster_followers)
 {
-    (void)state;
     assert_false(gives_way_during_write(2500, 3000, true));
     assert_true(gives_way_during_write(100, 3000, true));
 }
 
-static void test_stalled_leader_stays_if_its_followers_cannot_reach_each_other(void **state)
+TEST(test_stalled_leader_stays_if_its_followers_cannot_reach_each_other)
 {
-    (void)state;
     assert_false(gives_way_during_write(100, 20000, false));
 }
 
@@ -138,9 +130,8 @@ static size_t size_of_first_batch(unsigned vote_ms)
     return n;
 }
 
-static void test_only_a_slowly_elected_leader_waits_for_its_clients(void **state)
+TEST(test_only_a_slowly_elected_leader_waits_for_its_clients)
 {
-    (void)state;
     assert_int_equal(size_of_first_batch(10), 1);
     assert_uint_in_range(size_of_first_batch(300), 2, 3);
 }
@@ -159,9 +150,8 @@ static void pass_one_slow_sync(uint64_t index)
     rig_persist(&rig);
 }
 
-static void test_transfer_under_load_waits_for_slow_disks(void **state)
+TEST(test_transfer_under_load_waits_for_slow_disks)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     rig.hold_writes = true;
@@ -184,9 +174,8 @@ static void test_transfer_under_load_waits_for_slow_disks(void **state)
     rig_close(&rig);
 }
 
-static void test_announced_time_counts_only_after_entries_of_its_term(void **state)
+TEST(test_announced_time_counts_only_after_entries_of_its_term)
 {
-    (void)state;
     const uint64_t hour_ns = 3600 * NS_PER_S;
     for (uint64_t last_term = 2; last_term <= 3; last_term++) {
         Hf__Entry entries[] = {rig_entry(2), rig_entry(last_term)};
@@ -200,9 +189,8 @@ static void test_announced_time_counts_only_after_entries_of_its_term(void **sta
     }
 }
 
-static void test_corrected_clock_does_not_raise_tokens(void **state)
+TEST(test_corrected_clock_does_not_raise_tokens)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig.r->config.epoch = 9000;
     replica_limit_epoch(rig.r, 5000);
@@ -217,11 +205,10 @@ static void send_heartbeats(void *arg)
     replica_send_heartbeats(rig.r);
 }
 
-static void test_leader_sends_the_commit_index_while_it_applies_a_long_command(void **state)
+TEST(test_leader_sends_the_commit_index_while_it_applies_a_long_command)
 {
     struct progress progress = {.report = send_heartbeats};
     const unsigned n_rounds = 4;
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     rig_hold_locks(rig.r->table, n_rounds * PROGRESS_STEPS);
@@ -244,10 +231,9 @@ static void test_leader_sends_the_commit_index_while_it_applies_a_long_command(v
     rig_close(&rig);
 }
 
-static void test_heartbeat_of_a_follower_acknowledges_no_entry(void **state)
+TEST(test_heartbeat_of_a_follower_acknowledges_no_entry)
 {
     Hf__Entry entry = rig_entry(1);
-    (void)state;
     rig_open(&rig, &three);
     rig.hold_writes = true;
     rig_append(&rig, 2, 1, 1, 1, 1, &entry, 1);
@@ -261,9 +247,8 @@ static void test_heartbeat_of_a_follower_acknowledges_no_entry(void **state)
     rig_close(&rig);
 }
 
-static void test_leader_does_not_blame_its_disk_for_a_long_turn(void **state)
+TEST(test_leader_does_not_blame_its_disk_for_a_long_turn)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     rig.hold_writes = true;
@@ -283,22 +268,4 @@ static void test_leader_does_not_blame_its_disk_for_a_long_turn(void **state)
     (void)rig_flush(&rig);
     assert_int_equal(rig_count(&rig, HF__PEER_FRAME__BODY_TIMEOUT_NOW), 1);
     rig_close(&rig);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_entry_is_sent_again_only_after_a_rejection),
-        cmocka_unit_test(test_leader_that_refuses_clients_gives_way_only_to_a_better_node),
-        cmocka_unit_test(test_stalled_leader_stays_if_its_followers_cannot_reach_each_other),
-        cmocka_unit_test(test_only_a_slowly_elected_leader_waits_for_its_clients),
-        cmocka_unit_test(test_slow_leader_gives_way_only_to_much_faster_followers),
-        cmocka_unit_test(test_transfer_under_load_waits_for_slow_disks),
-        cmocka_unit_test(test_announced_time_counts_only_after_entries_of_its_term),
-        cmocka_unit_test(test_leader_sends_the_commit_index_while_it_applies_a_long_command),
-        cmocka_unit_test(test_heartbeat_of_a_follower_acknowledges_no_entry),
-        cmocka_unit_test(test_leader_does_not_blame_its_disk_for_a_long_turn),
-        cmocka_unit_test(test_corrected_clock_does_not_raise_tokens),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

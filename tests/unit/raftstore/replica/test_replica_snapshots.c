@@ -1,12 +1,8 @@
 /* Tests the replica's snapshots and the compaction of its log. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 
 #include "raftstore/wire/frame.h"
 #include "tests/unit/raftstore/replica/test_replica_rig.h"
+#include "tests/unit/support/test.h"
 
 static struct rig rig;
 
@@ -23,9 +19,8 @@ static void commit_entries(uint64_t n)
     (void)rig_flush(&rig);
 }
 
-static void test_many_locks_need_fewer_snapshots(void **state)
+TEST(test_many_locks_need_fewer_snapshots)
 {
-    (void)state;
     const struct {
         unsigned n_locks;
         bool scales;
@@ -48,9 +43,8 @@ static void test_many_locks_need_fewer_snapshots(void **state)
     }
 }
 
-static void test_snapshot_compacts_the_log(void **state)
+TEST(test_snapshot_compacts_the_log)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     commit_entries(40);
@@ -70,9 +64,8 @@ static void test_snapshot_compacts_the_log(void **state)
 }
 
 /* A follower that receives a snapshot over a slow link needs the log entries that follow it. */
-static void test_log_is_kept_during_a_snapshot_transfer(void **state)
+TEST(test_log_is_kept_during_a_snapshot_transfer)
 {
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     commit_entries(40);
@@ -87,9 +80,8 @@ static void test_log_is_kept_during_a_snapshot_transfer(void **state)
     rig_close(&rig);
 }
 
-static void test_follower_resumes_from_an_installed_snapshot(void **state)
+TEST(test_follower_resumes_from_an_installed_snapshot)
 {
-    (void)state;
     rig_open(&rig, &three);
     (void)rig_flush(&rig);
     assert_true(rig_image(&rig, 2, 5, 100, 4));
@@ -106,15 +98,4 @@ static void test_follower_resumes_from_an_installed_snapshot(void **state)
     assert_false(rig_image(&rig, 2, 5, 90, 4)); /* Older than the installed snapshot. */
     assert_string_equal(rig.fatal, "");
     rig_close(&rig);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_many_locks_need_fewer_snapshots),
-        cmocka_unit_test(test_snapshot_compacts_the_log),
-        cmocka_unit_test(test_log_is_kept_during_a_snapshot_transfer),
-        cmocka_unit_test(test_follower_resumes_from_an_installed_snapshot),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,15 +6,11 @@
 #include "raftstore/wire/frame.h"
 
 #include "raftstore/base/random.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define ROUNDS 200000u
 
@@ -181,7 +177,7 @@ static struct bytes packed(const struct rig *rig)
     return buf_bytes(&rig->packed);
 }
 
-static void test_intact_commands_decode_as_in_protobuf_c(void **state)
+TEST(test_intact_commands_decode_as_in_protobuf_c, setup, teardown)
 {
     struct rig *rig = *state;
     struct lock_command ignored;
@@ -198,7 +194,7 @@ static void test_intact_commands_decode_as_in_protobuf_c(void **state)
     assert_true(good > ROUNDS / 2 && good < ROUNDS);
 }
 
-static void test_limits_and_unknown_fields_bypass_the_fast_decoder(void **state)
+TEST(test_limits_and_unknown_fields_bypass_the_fast_decoder, setup, teardown)
 {
     static const uint8_t unknown[] = {0xfa, 0x07, 0x02, 'h', 'i'}; /* Field 127. */
     struct rig *rig = *state;
@@ -220,7 +216,7 @@ static void test_limits_and_unknown_fields_bypass_the_fast_decoder(void **state)
     }
 }
 
-static void test_corrupt_commands_decode_as_in_protobuf_c(void **state)
+TEST(test_corrupt_commands_decode_as_in_protobuf_c, setup, teardown)
 {
     struct rig *rig = *state;
     unsigned good = 0;
@@ -245,7 +241,7 @@ static void test_corrupt_commands_decode_as_in_protobuf_c(void **state)
 /* ---- Results ----------------------------------------------------------------------------- */
 
 /* The encoding must equal that of protobuf-c byte for byte. */
-static void test_results_encode_as_in_protobuf_c(void **state)
+TEST(test_results_encode_as_in_protobuf_c, setup, teardown)
 {
     struct rig *rig = *state;
     struct buf expected = BUF_INIT;
@@ -310,7 +306,7 @@ static void count_stamps(void *arg,
 }
 
 /* Apply an entry encoded by protobuf-c, by Holdfast's encoder, and with an unknown field. */
-static void test_equivalent_log_entry_encodings_are_applied_alike(void **state)
+TEST(test_equivalent_log_entry_encodings_are_applied_alike, setup, teardown)
 {
     struct rig *rig = *state;
     uint8_t tick[] = {0x08, LOCK_OP_TICK};
@@ -348,20 +344,4 @@ static void test_equivalent_log_entry_encodings_are_applied_alike(void **state)
     assert_int_equal(seen, 6);
     buf_deinit(&turned);
     lock_table_free(t);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_intact_commands_decode_as_in_protobuf_c, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_limits_and_unknown_fields_bypass_the_fast_decoder,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(test_corrupt_commands_decode_as_in_protobuf_c, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_results_encode_as_in_protobuf_c, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_equivalent_log_entry_encodings_are_applied_alike,
-                                        setup, teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,19 +1,15 @@
 /* Tests that a snapshot from the shadow table contains the state at the requested index and can be
  * loaded. */
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "raftstore/replica/apply.h"
 #include "raftstore/store/snapshot_shadow.h"
 #include "tests/unit/raftstore/store/store_harness.h"
 #include "tests/unit/raftstore/store/table_harness.h"
+#include "tests/unit/support/test.h"
 
 struct outcome {
     unsigned n_snapshots, n_loaded;
@@ -136,9 +132,8 @@ static void assert_image_is(const char *path, struct lock_digest d, uint64_t ind
     free((void *)(uintptr_t)image.conf.data);
 }
 
-static void test_snapshot_has_the_state_at_the_requested_index(void **state)
+TEST(test_snapshot_has_the_state_at_the_requested_index, setup, teardown)
 {
-    (void)state;
     start(NULL);
     for (unsigned round = 1; round <= 5; round++) {
         apply(100);
@@ -155,9 +150,8 @@ static void test_snapshot_has_the_state_at_the_requested_index(void **state)
     assert_true(shadow_backlog_bytes(shadow) > 0);
 }
 
-static void test_state_is_restored_from_a_snapshot(void **state)
+TEST(test_state_is_restored_from_a_snapshot, setup, teardown)
 {
-    (void)state;
     start(NULL);
     apply(200);
     snapshot("image.db");
@@ -202,9 +196,8 @@ static void restart_paused(void)
     start(outcome.path);
 }
 
-static void test_paused_start_survives_removal_of_its_snapshot(void **state)
+TEST(test_paused_start_survives_removal_of_its_snapshot, setup, teardown)
 {
-    (void)state;
     restart_paused();
     assert_int_equal(unlink(outcome.path), 0);
     apply(2000);
@@ -217,9 +210,8 @@ static void test_paused_start_survives_removal_of_its_snapshot(void **state)
     assert_image_is(outcome.path, lock_digest(table), applied);
 }
 
-static void test_corruption_during_a_pause_is_reported(void **state)
+TEST(test_corruption_during_a_pause_is_reported, setup, teardown)
 {
-    (void)state;
     restart_paused();
     FILE *file = fopen(outcome.path, "r+");
     assert_non_null(file);
@@ -232,9 +224,8 @@ static void test_corruption_during_a_pause_is_reported(void **state)
     assert_non_null(strstr(outcome.sentence, "no longer readable"));
 }
 
-static void test_digest_mismatch_fails_the_snapshot(void **state)
+TEST(test_digest_mismatch_fails_the_snapshot, setup, teardown)
 {
-    (void)state;
     start(NULL);
     apply(100);
     struct replica_snapshot_info image = {.index = applied, .term = 2};
@@ -249,9 +240,8 @@ static void test_digest_mismatch_fails_the_snapshot(void **state)
     assert_int_not_equal(access(path, F_OK), 0);
 }
 
-static void test_undecodable_entry_fails_the_snapshot(void **state)
+TEST(test_undecodable_entry_fails_the_snapshot, setup, teardown)
 {
-    (void)state;
     start(NULL);
     apply(10);
     shadow_apply(shadow, ++applied, bytes_str("\xff\xff\xff garbage"));
@@ -261,9 +251,8 @@ static void test_undecodable_entry_fails_the_snapshot(void **state)
     assert_non_null(outcome.sentence);
 }
 
-static void test_failed_load_keeps_the_old_state(void **state)
+TEST(test_failed_load_keeps_the_old_state, setup, teardown)
 {
-    (void)state;
     start(NULL);
     apply(10);
     shadow_load(shadow, "/nonexistent/image.db");
@@ -278,29 +267,10 @@ static void test_failed_load_keeps_the_old_state(void **state)
 }
 
 /* Stopping discards queued work and aborts a running snapshot. */
-static void test_shadow_stops_with_snapshots_pending(void **state)
+TEST(test_shadow_stops_with_snapshots_pending, setup, teardown)
 {
-    (void)state;
     start(NULL);
     apply(300);
     snapshot("image.db");
     snapshot("image2.db");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_snapshot_has_the_state_at_the_requested_index, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_state_is_restored_from_a_snapshot, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_paused_start_survives_removal_of_its_snapshot, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_corruption_during_a_pause_is_reported, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_digest_mismatch_fails_the_snapshot, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_undecodable_entry_fails_the_snapshot, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_failed_load_keeps_the_old_state, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_shadow_stops_with_snapshots_pending, setup, teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,21 +2,18 @@
  * corruption is detected. */
 #include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cmocka.h>
 #include <sqlite3.h>
 
 #include "raftstore/lock/view.h"
 #include "raftstore/store/snapshot_file.h"
 #include "tests/unit/raftstore/store/store_harness.h"
 #include "tests/unit/raftstore/store/table_harness.h"
+#include "tests/unit/support/test.h"
 
 static struct rig rig; /* Only its directory is used. */
 static char path[600];
@@ -98,9 +95,8 @@ static void add_tree(struct lock_table *t)
     }
 }
 
-static void test_round_trip_preserves_the_table(void **state)
+TEST(test_round_trip_preserves_the_table, setup, teardown)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct lock_table *t = table_of_commands(seed, seed == 1 ? 0 : 100 * (unsigned)seed);
         if (seed % 2 == 0)
@@ -129,9 +125,8 @@ static void test_round_trip_preserves_the_table(void **state)
     assert_int_not_equal(access(wal, F_OK), 0);
 }
 
-static void test_in_memory_snapshot_is_deterministic_and_loads(void **state)
+TEST(test_in_memory_snapshot_is_deterministic_and_loads, setup, teardown)
 {
-    (void)state;
     struct lock_table *t = table_of_commands(3, 2000), *back;
     struct bytes image, again;
     struct replica_snapshot_info out;
@@ -160,9 +155,8 @@ static void one_text(sqlite3 *db, const char *sql, const char *expected)
 }
 
 /* Run the queries that an operator would run in the sqlite3 shell. */
-static void test_snapshot_can_be_queried_with_sql(void **state)
+TEST(test_snapshot_can_be_queried_with_sql, setup, teardown)
 {
-    (void)state;
     struct lock_table *t = table_of_leases(10);
     char *sentence = NULL;
     int64_t wall_ns = INT64_C(1700000000000) * 1000000;
@@ -184,9 +178,8 @@ static void test_snapshot_can_be_queried_with_sql(void **state)
 }
 
 /* After a bit flip, the table loads unchanged or the error names the file. */
-static void test_bit_flip_is_detected_or_harmless(void **state)
+TEST(test_bit_flip_is_detected_or_harmless, setup, teardown)
 {
-    (void)state;
     struct lock_table *t = table_of_commands(5, 1500);
     char *sentence = NULL;
     assert_int_equal(snapshot_file_write(path, t, &identity, 0, &sentence), 0);
@@ -226,9 +219,8 @@ static void test_bit_flip_is_detected_or_harmless(void **state)
     lock_table_free(t);
 }
 
-static void test_truncated_snapshot_is_rejected(void **state)
+TEST(test_truncated_snapshot_is_rejected, setup, teardown)
 {
-    (void)state;
     struct lock_table *t = table_of_commands(5, 1500), *back;
     struct replica_snapshot_info out;
     char *sentence = NULL;
@@ -250,9 +242,8 @@ static void test_truncated_snapshot_is_rejected(void **state)
 
 /* Feature level 0 uses the format of that level's programs. A higher level is stored in the
  * snapshot. */
-static void test_format_version_follows_the_feature_level(void **state)
+TEST(test_format_version_follows_the_feature_level, setup, teardown)
 {
-    (void)state;
     struct lock_table *t = table_of_commands(5, 10), *back;
     struct replica_snapshot_info out;
     struct lock_effects effects;
@@ -281,9 +272,8 @@ static void test_format_version_follows_the_feature_level(void **state)
     lock_table_free(t);
 }
 
-static void test_newer_format_is_rejected(void **state)
+TEST(test_newer_format_is_rejected, setup, teardown)
 {
-    (void)state;
     struct lock_table *t = table_of_commands(5, 10), *back;
     struct replica_snapshot_info out;
     char *sentence = NULL;
@@ -366,9 +356,8 @@ static void write_and_compare(struct lock_table *t)
 }
 
 /* Version 1 had no semaphores. */
-static void test_format_1_is_readable(void **state)
+TEST(test_format_1_is_readable, setup, teardown)
 {
-    (void)state;
     struct lock_table *t = read_dump(IMAGES "/image_v1.sql");
     struct lock_counts n = lock_counts(t);
     assert_true(n.holds == 49 && n.waiters == 3 && n.sessions == 11);
@@ -377,9 +366,8 @@ static void test_format_1_is_readable(void **state)
 }
 
 /* Version 2 had no times and no files. */
-static void test_format_2_is_readable(void **state)
+TEST(test_format_2_is_readable, setup, teardown)
 {
-    (void)state;
     struct lock_table *t = read_dump(IMAGES "/image_v2.sql");
     struct lock_counts n = lock_counts(t);
     struct sorts sorts = count_sorts(t);
@@ -413,9 +401,8 @@ static void link_all(struct lock_table *t)
 }
 
 /* Each hold must keep its semaphore limit, mtime and file. */
-static void test_round_trip_preserves_hold_attributes(void **state)
+TEST(test_round_trip_preserves_hold_attributes, setup, teardown)
 {
-    (void)state;
     struct lock_table *t = table_of_commands(7, 2000), *back;
     char *sentence = NULL;
     struct replica_snapshot_info out;
@@ -493,9 +480,8 @@ static int64_t query_number(const char *sql)
     return number;
 }
 
-static void test_format_6_stores_file_identity(void **state)
+TEST(test_format_6_stores_file_identity, setup, teardown)
 {
-    (void)state;
     write_and_compare(table_with_identity());
     assert_int_equal(query_number("PRAGMA user_version"), 6);
     assert_int_equal(query_number("SELECT token FROM token_alias WHERE hold_token = 2"), 3);
@@ -508,9 +494,8 @@ static void test_format_6_stores_file_identity(void **state)
 }
 
 /* Nodes of the previous release must be able to read snapshots until the level rises. */
-static void test_older_feature_level_writes_format_5(void **state)
+TEST(test_older_feature_level_writes_format_5, setup, teardown)
 {
-    (void)state;
     struct lock_table *t = table_of_commands(5, 100);
     add_tree(t);
     write_and_compare(t);
@@ -567,9 +552,8 @@ static struct lock_table *table_with_fairness(uint32_t level)
     return t;
 }
 
-static void test_format_7_stores_quotas_and_fairness_state(void **state)
+TEST(test_format_7_stores_quotas_and_fairness_state, setup, teardown)
 {
-    (void)state;
     write_and_compare(table_with_fairness(LOCK_LEVEL_FAIRNESS));
     assert_int_equal(query_number("PRAGMA user_version"), 7);
     assert_int_equal(query_number("SELECT value FROM meta WHERE key = 'files_max'"), 11);
@@ -583,16 +567,14 @@ static void test_format_7_stores_quotas_and_fairness_state(void **state)
     assert_int_equal(query_number("SELECT yield_ns FROM waiter"), 5500000000);
 }
 
-static void test_format_10_stores_the_count_of_a_pool(void **state)
+TEST(test_format_10_stores_the_count_of_a_pool, setup, teardown)
 {
-    (void)state;
     write_and_compare(table_with_fairness(LOCK_LEVEL_LIVENESS));
     assert_int_equal(query_number("SELECT pool_count FROM waiter"), LOCK_PATHS_MAX);
 }
 
-static void test_format_8_stores_user_and_program_names(void **state)
+TEST(test_format_8_stores_user_and_program_names, setup, teardown)
 {
-    (void)state;
     write_and_compare(table_with_fairness(LOCK_LEVEL_NAMES));
     assert_int_equal(query_number("PRAGMA user_version"), 8);
     assert_int_equal(
@@ -601,40 +583,12 @@ static void test_format_8_stores_user_and_program_names(void **state)
         query_number("SELECT count(*) FROM waiter WHERE user_name = 'bob' AND program = 'o4'"), 1);
 }
 
-static void test_write_error_names_the_file(void **state)
+TEST(test_write_error_names_the_file, setup, teardown)
 {
-    (void)state;
     struct lock_table *t = table_of_commands(5, 10);
     char *sentence = NULL;
     assert_true(snapshot_file_write("/nonexistent/image.db", t, &identity, 0, &sentence) < 0);
     assert_non_null(strstr(sentence, "/nonexistent/image.db"));
     free(sentence);
     lock_table_free(t);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_round_trip_preserves_the_table, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_in_memory_snapshot_is_deterministic_and_loads, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_snapshot_can_be_queried_with_sql, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_bit_flip_is_detected_or_harmless, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_truncated_snapshot_is_rejected, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_newer_format_is_rejected, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_format_version_follows_the_feature_level, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_format_1_is_readable, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_format_2_is_readable, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_round_trip_preserves_hold_attributes, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_format_6_stores_file_identity, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_older_feature_level_writes_format_5, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_format_7_stores_quotas_and_fairness_state, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_format_10_stores_the_count_of_a_pool, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_format_8_stores_user_and_program_names, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_write_error_names_the_file, setup, teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

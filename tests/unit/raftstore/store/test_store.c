@@ -1,17 +1,13 @@
 /* Tests that the store keeps what was written across a reopen, in the absence of faults. */
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "tests/unit/raftstore/store/store_harness.h"
 #include "tests/unit/support/idle_threads.h"
+#include "tests/unit/support/test.h"
 
 static struct rig rig;
 static struct model model;
@@ -63,9 +59,8 @@ static void reopen_and_compare(void)
     assert_null(difference);
 }
 
-static void test_store_is_fresh_until_initialised(void **state)
+TEST(test_store_is_fresh_until_initialised, setup, teardown)
 {
-    (void)state;
     char *sentence = NULL;
     open_ok(0);
     assert_true(rig.loaded->fresh);
@@ -88,9 +83,8 @@ static void test_store_is_fresh_until_initialised(void **state)
     assert_true(bytes_equal(rig.loaded->entries[0].data, bytes_str("members")));
 }
 
-static void test_directory_is_locked(void **state)
+TEST(test_directory_is_locked, setup, teardown)
 {
-    (void)state;
     open_fresh(0);
     struct rig second = {0};
     (void)snprintf(second.directory, sizeof second.directory, "%s", rig.directory);
@@ -101,9 +95,8 @@ static void test_directory_is_locked(void **state)
     (void)uv_loop_close(&second.loop);
 }
 
-static void test_directory_is_created_with_mode_0700(void **state)
+TEST(test_directory_is_created_with_mode_0700, setup, teardown)
 {
-    (void)state;
     char path[600];
     (void)snprintf(path, sizeof path, "%s", rig.directory);
     assert_int_equal(rmdir(path), 0);
@@ -113,9 +106,8 @@ static void test_directory_is_created_with_mode_0700(void **state)
     assert_int_equal(st.st_mode & 0777, 0700);
 }
 
-static void test_writes_survive_a_reopen(void **state)
+TEST(test_writes_survive_a_reopen, setup, teardown)
 {
-    (void)state;
     open_fresh(RIG_FILE_BYTES);
     run(&(struct op){.set_vote = true, .term = 1, .voted_for = 1});
     for (int i = 0; i < 500; i++)
@@ -125,9 +117,8 @@ static void test_writes_survive_a_reopen(void **state)
     reopen_and_compare();
 }
 
-static void test_queued_writes_share_transactions(void **state)
+TEST(test_queued_writes_share_transactions, setup, teardown)
 {
-    (void)state;
     open_fresh(0);
     for (int i = 0; i < 2000; i++)
         run(&(struct op){.term = 1, .n_entries = 1, .entry_bytes = 100});
@@ -142,9 +133,8 @@ static void test_queued_writes_share_transactions(void **state)
     reopen_and_compare();
 }
 
-static void test_truncation_spans_several_log_files(void **state)
+TEST(test_truncation_spans_several_log_files, setup, teardown)
 {
-    (void)state;
     open_fresh(RIG_FILE_BYTES);
     for (int i = 0; i < 200; i++)
         run(&(struct op){.term = 1, .n_entries = 1, .entry_bytes = 5000});
@@ -171,9 +161,8 @@ static unsigned count_files(const char *word)
     return (unsigned)strtoul(line, NULL, 10);
 }
 
-static void test_compaction_removes_old_log_files(void **state)
+TEST(test_compaction_removes_old_log_files, setup, teardown)
 {
-    (void)state;
     open_fresh(RIG_FILE_BYTES);
     for (int i = 0; i < 300; i++)
         run(&(struct op){.term = 1, .n_entries = 1, .entry_bytes = 5000});
@@ -200,9 +189,8 @@ static void test_compaction_removes_old_log_files(void **state)
 }
 
 /* Dropping never goes beyond what a durable snapshot covers. */
-static void test_compaction_stops_at_the_snapshot_index(void **state)
+TEST(test_compaction_stops_at_the_snapshot_index, setup, teardown)
 {
-    (void)state;
     open_fresh(RIG_FILE_BYTES);
     for (int i = 0; i < 300; i++)
         run(&(struct op){.term = 1, .n_entries = 1, .entry_bytes = 5000});
@@ -212,9 +200,8 @@ static void test_compaction_stops_at_the_snapshot_index(void **state)
     assert_int_equal(rig.loaded->n_entries, 300);
 }
 
-static void test_installed_snapshot_replaces_log_and_keeps_vote(void **state)
+TEST(test_installed_snapshot_replaces_log_and_keeps_vote, setup, teardown)
 {
-    (void)state;
     open_fresh(RIG_FILE_BYTES);
     run(&(struct op){.set_vote = true, .term = 4, .voted_for = 2, .n_entries = 20});
     run(&(struct op){.snapshot_index = 1000, .install = true});
@@ -233,9 +220,8 @@ static void test_installed_snapshot_replaces_log_and_keeps_vote(void **state)
 }
 
 /* A log that ends before the snapshot is dropped, and does not come back. */
-static void test_log_older_than_the_snapshot_is_dropped(void **state)
+TEST(test_log_older_than_the_snapshot_is_dropped, setup, teardown)
 {
-    (void)state;
     open_fresh(RIG_FILE_BYTES);
     run(&(struct op){.set_vote = true, .term = 4, .voted_for = 2, .n_entries = 20});
     run(&(struct op){.snapshot_index = 30});
@@ -249,9 +235,8 @@ static void test_log_older_than_the_snapshot_is_dropped(void **state)
     assert_int_equal(rig.loaded->entries[0].index, 31);
 }
 
-static void test_cluster_id_and_peer_incarnations_persist(void **state)
+TEST(test_cluster_id_and_peer_incarnations_persist, setup, teardown)
 {
-    (void)state;
     open_fresh(0);
     store_set_cluster_id(rig.store, 99);
     store_set_peer_incarnation(rig.store, 2, 1234);
@@ -266,10 +251,9 @@ static void test_cluster_id_and_peer_incarnations_persist(void **state)
 }
 
 /* A small write is durable when store_flush() returns, unless the log file is full. */
-static void test_small_writes_complete_on_the_loop_thread(void **state)
+TEST(test_small_writes_complete_on_the_loop_thread, setup, teardown)
 {
     unsigned n_at_once = 0;
-    (void)state;
     rig.by_loop = true;
     open_fresh(RIG_FILE_BYTES);
     for (unsigned i = 0; i < 300; i++) {
@@ -287,9 +271,8 @@ static void test_small_writes_complete_on_the_loop_thread(void **state)
 }
 
 /* An entry larger than a whole file's prepared WAL. */
-static void test_write_larger_than_a_log_file_is_stored(void **state)
+TEST(test_write_larger_than_a_log_file_is_stored, setup, teardown)
 {
-    (void)state;
     open_fresh(RIG_FILE_BYTES);
     run(&(struct op){.term = 0, .n_entries = 1, .entry_bytes = 100});
     run(&(struct op){.term = 0, .n_entries = 20, .entry_bytes = 60000});
@@ -298,9 +281,8 @@ static void test_write_larger_than_a_log_file_is_stored(void **state)
     reopen_and_compare();
 }
 
-static void test_random_operations_match_the_model(void **state)
+TEST(test_random_operations_match_the_model, setup, teardown)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 8; seed++) {
         struct random rng = {seed};
         (void)teardown(NULL);
@@ -321,31 +303,4 @@ static void test_random_operations_match_the_model(void **state)
             reopen_and_compare();
         }
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_store_is_fresh_until_initialised, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_directory_is_locked, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_directory_is_created_with_mode_0700, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_writes_survive_a_reopen, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_queued_writes_share_transactions, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_truncation_spans_several_log_files, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_compaction_removes_old_log_files, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_compaction_stops_at_the_snapshot_index, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_installed_snapshot_replaces_log_and_keeps_vote, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_log_older_than_the_snapshot_is_dropped, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_cluster_id_and_peer_incarnations_persist, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_small_writes_complete_on_the_loop_thread, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_write_larger_than_a_log_file_is_stored, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_random_operations_match_the_model, setup, teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

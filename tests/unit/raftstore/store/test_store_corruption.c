@@ -3,21 +3,17 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "tests/unit/support/idle_threads.h"
 #include <sqlite3.h>
 
 #include "tests/unit/raftstore/store/store_harness.h"
+#include "tests/unit/support/test.h"
 
 #define FILES_MAX 32
 
@@ -199,15 +195,13 @@ static void check_bit_flips(void)
     assert_true(n_found > 0 && n_harmless > 0);
 }
 
-static void test_bit_flip_after_a_crash_is_detected_or_harmless(void **state)
+TEST(test_bit_flip_after_a_crash_is_detected_or_harmless, setup_crashed, teardown)
 {
-    (void)state;
     check_bit_flips();
 }
 
-static void test_bit_flip_after_a_close_is_detected_or_harmless(void **state)
+TEST(test_bit_flip_after_a_close_is_detected_or_harmless, setup_closed, teardown)
 {
-    (void)state;
     check_bit_flips();
 }
 
@@ -248,9 +242,8 @@ static unsigned frames_used(unsigned file)
 
 /* Flip a bit in the header or page of each WAL frame.  In the last transaction, which has one frame,
  * only the header shows corruption. */
-static void test_bit_flip_in_any_wal_frame_is_detected(void **state)
+TEST(test_bit_flip_in_any_wal_frame_is_detected, setup_crashed, teardown)
 {
-    (void)state;
     unsigned file = current_wal(), n = frames_used(file);
     struct random rng = {12};
     assert_true(n > 20);
@@ -280,9 +273,8 @@ static void overwrite(unsigned file, off_t at, size_t size, uint8_t with)
 
 /* A lost sector in the last frame looks like a crash, so the store opens without the last
  * operation. In any other frame it is corruption. */
-static void test_lost_sector_is_tolerated_only_in_the_last_frame(void **state)
+TEST(test_lost_sector_is_tolerated_only_in_the_last_frame, setup_crashed, teardown)
 {
-    (void)state;
     unsigned file = current_wal(), n = frames_used(file);
     for (unsigned i = 0; i < n; i++) {
         copy_tree(rig.directory, damaged);
@@ -292,9 +284,8 @@ static void test_lost_sector_is_tolerated_only_in_the_last_frame(void **state)
     }
 }
 
-static void test_torn_last_frame_is_tolerated(void **state)
+TEST(test_torn_last_frame_is_tolerated, setup_crashed, teardown)
 {
-    (void)state;
     unsigned file = current_wal(), n = frames_used(file);
     for (size_t keep = 0; keep < 4120; keep += 103) {
         copy_tree(rig.directory, damaged);
@@ -322,21 +313,18 @@ static void check_truncations(void)
     }
 }
 
-static void test_truncated_file_after_a_crash_is_detected(void **state)
+TEST(test_truncated_file_after_a_crash_is_detected, setup_crashed, teardown)
 {
-    (void)state;
     check_truncations();
 }
 
-static void test_truncated_file_after_a_close_is_detected(void **state)
+TEST(test_truncated_file_after_a_close_is_detected, setup_closed, teardown)
 {
-    (void)state;
     check_truncations();
 }
 
-static void test_missing_file_is_detected(void **state)
+TEST(test_missing_file_is_detected, setup_crashed, teardown)
 {
-    (void)state;
     for (unsigned i = 0; i < n_files; i++) {
         char path[1024];
         copy_tree(rig.directory, damaged);
@@ -355,9 +343,8 @@ static void test_missing_file_is_detected(void **state)
 
 /* Change meta.db to valid but different values. SQLite cannot detect this, and random flips
  * rarely hit these few bytes. */
-static void test_modified_metadata_is_detected(void **state)
+TEST(test_modified_metadata_is_detected, setup_closed, teardown)
 {
-    (void)state;
     static const char *const changes[] = {
         "UPDATE identity SET cluster_id = cluster_id + 1",
         "UPDATE identity SET node_id = node_id + 1",
@@ -380,9 +367,8 @@ static void test_modified_metadata_is_detected(void **state)
 }
 
 /* Combine an old meta.db with newer log files. */
-static void test_outdated_metadata_file_is_detected(void **state)
+TEST(test_outdated_metadata_file_is_detected, setup_closed, teardown)
 {
-    (void)state;
     struct model *m = models;
     copy_tree(rig.directory, damaged);
     char whole[sizeof rig.directory], from[1024], command[4096];
@@ -403,28 +389,4 @@ static void test_outdated_metadata_file_is_detected(void **state)
     assert_int_equal(system(command), 0);
     assert_int_equal(rig_open(&rig, RIG_FILE_BYTES), -EBADMSG);
     memcpy(rig.directory, whole, sizeof whole);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_bit_flip_after_a_crash_is_detected_or_harmless,
-                                        setup_crashed, teardown),
-        cmocka_unit_test_setup_teardown(test_bit_flip_after_a_close_is_detected_or_harmless,
-                                        setup_closed, teardown),
-        cmocka_unit_test_setup_teardown(test_bit_flip_in_any_wal_frame_is_detected, setup_crashed,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_lost_sector_is_tolerated_only_in_the_last_frame,
-                                        setup_crashed, teardown),
-        cmocka_unit_test_setup_teardown(test_torn_last_frame_is_tolerated, setup_crashed, teardown),
-        cmocka_unit_test_setup_teardown(test_truncated_file_after_a_crash_is_detected,
-                                        setup_crashed, teardown),
-        cmocka_unit_test_setup_teardown(test_truncated_file_after_a_close_is_detected, setup_closed,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_missing_file_is_detected, setup_crashed, teardown),
-        cmocka_unit_test_setup_teardown(test_modified_metadata_is_detected, setup_closed, teardown),
-        cmocka_unit_test_setup_teardown(test_outdated_metadata_file_is_detected, setup_closed,
-                                        teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,10 +5,7 @@
  * state and the operations in flight in shared memory.  After the kill, the directory must hold
  * that state plus the effect of a prefix of those operations. */
 #include <pthread.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -16,10 +13,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "tests/unit/raftstore/store/fault_vfs.h"
 #include "tests/unit/raftstore/store/store_harness.h"
+#include "tests/unit/support/test.h"
 
 #define BATCH_MAX 8
 
@@ -160,9 +156,8 @@ static bool acknowledging(void)
     return __atomic_load_n(&shared->n_batches, __ATOMIC_SEQ_CST) % 2 != 0;
 }
 
-static void test_acknowledged_writes_survive_sigkill(void **state)
+TEST(test_acknowledged_writes_survive_sigkill, setup, teardown)
 {
-    (void)state;
     struct random rng = {42};
     const char *rounds = getenv("HOLDFAST_CRASH_ROUNDS");
     int n = rounds != NULL ? (int)strtol(rounds, NULL, 10) : 40;
@@ -197,9 +192,8 @@ static void test_acknowledged_writes_survive_sigkill(void **state)
 
 /* Repeatedly pause the child and check a copy of its directory, which is what a process crash
  * would leave. */
-static void test_directory_is_consistent_whenever_the_writer_is_paused(void **state)
+TEST(test_directory_is_consistent_whenever_the_writer_is_paused, setup, teardown)
 {
-    (void)state;
     struct random rng = {43};
     pid_t pid = fork();
     assert_true(pid >= 0);
@@ -233,9 +227,8 @@ static void test_directory_is_consistent_whenever_the_writer_is_paused(void **st
 }
 
 /* Each unsynced sector is randomly kept or lost. */
-static void test_acknowledged_writes_survive_power_loss(void **state)
+TEST(test_acknowledged_writes_survive_power_loss, setup, teardown)
 {
-    (void)state;
     struct random rng = {44};
     const char *rounds = getenv("HOLDFAST_CRASH_ROUNDS");
     int n = rounds != NULL ? (int)strtol(rounds, NULL, 10) : 40;
@@ -258,16 +251,4 @@ static void test_acknowledged_writes_survive_power_loss(void **state)
         check();
     }
     assert_true(shared->n_batches > 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_acknowledged_writes_survive_sigkill, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_directory_is_consistent_whenever_the_writer_is_paused,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(test_acknowledged_writes_survive_power_loss, setup,
-                                        teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,10 @@
 /* Tests the store with failing writes.  It reports the failure once with the file name,
  * acknowledges nothing further, and keeps all acknowledged data across a restart. */
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mount.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "tests/unit/support/idle_threads.h"
 #include "tests/unit/support/support.h"
@@ -17,6 +12,7 @@
 
 #include "tests/unit/raftstore/store/fault_vfs.h"
 #include "tests/unit/raftstore/store/store_harness.h"
+#include "tests/unit/support/test.h"
 
 #define OPS_MAX 120
 
@@ -132,24 +128,21 @@ static void fail_at(unsigned nth, int write_code, int sync_code, const char *adv
     check_after(n, persisted);
 }
 
-static void test_io_error_loses_no_acknowledged_write(void **state)
+TEST(test_io_error_loses_no_acknowledged_write, setup, teardown)
 {
-    (void)state;
     for (unsigned nth = 1; nth < 2000; nth += 1 + nth / 4)
         fail_at(nth, SQLITE_IOERR_WRITE, SQLITE_IOERR_FSYNC, "replace");
 }
 
-static void test_full_disk_loses_no_acknowledged_write(void **state)
+TEST(test_full_disk_loses_no_acknowledged_write, setup, teardown)
 {
-    (void)state;
     for (unsigned nth = 3; nth < 2000; nth += 1 + nth / 3)
         fail_at(nth, SQLITE_FULL, SQLITE_OK, "space");
 }
 
 /* A real full file system. */
-static void test_store_recovers_after_a_full_tmpfs_is_enlarged(void **state)
+TEST(test_store_recovers_after_a_full_tmpfs_is_enlarged, setup, teardown)
 {
-    (void)state;
     if (geteuid() != 0 || mount("holdfast-test", rig.directory, "tmpfs", 0, "size=4m") != 0)
         SKIP("mounting a tmpfs requires root");
     char *sentence = NULL;
@@ -188,10 +181,9 @@ static void test_store_recovers_after_a_full_tmpfs_is_enlarged(void **state)
 }
 
 /* Fail each I/O call of one write in turn. */
-static void test_vote_and_entries_of_a_write_are_atomic(void **state)
+TEST(test_vote_and_entries_of_a_write_are_atomic, setup, teardown)
 {
     bool has_failed = true;
-    (void)state;
     for (unsigned nth = 1; has_failed; nth++) {
         assert_true(nth < 100);
         assert_int_equal(rig_open(&rig, RIG_FILE_BYTES), 0);
@@ -221,16 +213,4 @@ static int install_vfs(void **state)
     return 0;
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_io_error_loses_no_acknowledged_write, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_vote_and_entries_of_a_write_are_atomic, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_full_disk_loses_no_acknowledged_write, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_store_recovers_after_a_full_tmpfs_is_enlarged, setup,
-                                        teardown),
-    };
-    return cmocka_run_group_tests(tests, install_vfs, NULL);
-}
+TEST_GROUP_FIXTURES(install_vfs, NULL);

@@ -1,18 +1,14 @@
 /* Tests the store's write ordering.  While one step is blocked, no dependent step may be
  * acknowledged or be visible after a crash. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "raftstore/store/store_internal.h"
 #include "tests/unit/raftstore/store/fault_vfs.h"
 #include "tests/unit/raftstore/store/store_harness.h"
 #include "tests/unit/support/idle_threads.h"
+#include "tests/unit/support/test.h"
 
 static struct rig rig;
 static struct model model, crashed;
@@ -101,16 +97,14 @@ static void install_behind_snapshot(uint64_t image_index)
     assert_false(early);
 }
 
-static void test_appends_wait_for_snapshot_install_beyond_the_log(void **state)
+TEST(test_appends_wait_for_snapshot_install_beyond_the_log, setup, teardown)
 {
-    (void)state;
     install_behind_snapshot(40);
 }
 
 /* The snapshot index lies within the existing log. */
-static void test_appends_wait_for_snapshot_install_within_the_log(void **state)
+TEST(test_appends_wait_for_snapshot_install_within_the_log, setup, teardown)
 {
-    (void)state;
     install_behind_snapshot(15);
 }
 
@@ -124,11 +118,10 @@ static void *hang(void *arg)
 }
 
 /* After one stall on the loop thread, the writer thread takes over the writes. */
-static void test_stalled_disk_blocks_the_loop_only_once(void **state)
+TEST(test_stalled_disk_blocks_the_loop_only_once, setup, teardown)
 {
     pthread_t thread;
     char wal[sizeof rig.directory + 32];
-    (void)state;
     append(1);
     (void)snprintf(wal, sizeof wal, "%s-wal", rig.store->current->path);
     assert_true(rig_wait(&rig));
@@ -154,15 +147,4 @@ static int install_vfs(void **state)
     return 0;
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_appends_wait_for_snapshot_install_beyond_the_log,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(test_appends_wait_for_snapshot_install_within_the_log,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(test_stalled_disk_blocks_the_loop_only_once, setup,
-                                        teardown),
-    };
-    return cmocka_run_group_tests(tests, install_vfs, NULL);
-}
+TEST_GROUP_FIXTURES(install_vfs, NULL);

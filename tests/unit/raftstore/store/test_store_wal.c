@@ -2,17 +2,13 @@
  * recycled file and a flipped bit. */
 #include <errno.h>
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "raftstore/store/store_wal.h"
+#include "tests/unit/support/test.h"
 
 #define PAGE   512u
 #define FRAME  (WAL_FRAME_HEADER_BYTES + PAGE)
@@ -129,9 +125,8 @@ static uint8_t *recycled(struct file *f, unsigned n)
     return second;
 }
 
-static void test_only_complete_transactions_are_counted(void **state)
+TEST(test_only_complete_transactions_are_counted)
 {
-    (void)state;
     struct file f;
     for (unsigned n = 0; n < 3; n++) {
         recycled(&f, n);
@@ -143,9 +138,8 @@ static void test_only_complete_transactions_are_counted(void **state)
 
 /* Writing stopped between a frame's header and its page, and the stale page differs by one bit.
  * This is not corruption, because the transaction was never complete. */
-static void test_stale_page_in_incomplete_transaction_is_tolerated(void **state)
+TEST(test_stale_page_in_incomplete_transaction_is_tolerated)
 {
-    (void)state;
     struct file f;
     for (unsigned n = 1; n < 3; n++) {
         recycled(&f, n)[WAL_FRAME_HEADER_BYTES + 31] ^= 1;
@@ -153,9 +147,8 @@ static void test_stale_page_in_incomplete_transaction_is_tolerated(void **state)
     }
 }
 
-static void test_bit_flip_in_a_header_or_before_a_successor_is_detected(void **state)
+TEST(test_bit_flip_in_a_header_or_before_a_successor_is_detected)
 {
-    (void)state;
     struct file f;
     for (size_t at = 0; at < 3 * FRAME; at += at % FRAME < WAL_FRAME_HEADER_BYTES ? 1 : 37) {
         for (int bit = 0; bit < 8; bit += 3) {
@@ -171,9 +164,8 @@ static void test_bit_flip_in_a_header_or_before_a_successor_is_detected(void **s
 
 /* Two flipped bits look like a torn write in the last transaction. In an earlier one they are
  * corruption. */
-static void test_two_bit_error_is_tolerated_only_in_last_transaction(void **state)
+TEST(test_two_bit_error_is_tolerated_only_in_last_transaction)
 {
-    (void)state;
     struct file f;
     recycled(&f, 3)[WAL_FRAME_HEADER_BYTES + 100] ^= 3;
     expect(&f, 1);
@@ -192,9 +184,8 @@ static void reuse(struct file *f, unsigned n)
 }
 
 /* The starts cover every position of a sector boundary in a frame header. */
-static void test_loss_of_any_sectors_of_the_last_transaction_is_tolerated(void **state)
+TEST(test_loss_of_any_sectors_of_the_last_transaction_is_tolerated)
 {
-    (void)state;
     static struct file old, whole, torn;
     for (unsigned start = 1; start <= 64; start++) {
         reuse(&old, start);
@@ -214,9 +205,8 @@ static void test_loss_of_any_sectors_of_the_last_transaction_is_tolerated(void *
     }
 }
 
-static void test_damaged_page_before_a_successor_is_detected_at_any_position(void **state)
+TEST(test_damaged_page_before_a_successor_is_detected_at_any_position)
 {
-    (void)state;
     static struct file f;
     for (unsigned i = 1; i <= 64; i++) {
         for (size_t at = 0; at < PAGE; at += 13) {
@@ -227,9 +217,8 @@ static void test_damaged_page_before_a_successor_is_detected_at_any_position(voi
     }
 }
 
-static void test_corrupt_or_truncated_header_is_rejected(void **state)
+TEST(test_corrupt_or_truncated_header_is_rejected)
 {
-    (void)state;
     struct file f;
     uint64_t found;
     recycled(&f, 3);
@@ -241,18 +230,4 @@ static void test_corrupt_or_truncated_header_is_rejected(void **state)
         f.bytes[at] ^= 0x10;
         assert_int_equal(audit(&f, sizeof f.bytes, &found), -EBADMSG);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_only_complete_transactions_are_counted),
-        cmocka_unit_test(test_stale_page_in_incomplete_transaction_is_tolerated),
-        cmocka_unit_test(test_bit_flip_in_a_header_or_before_a_successor_is_detected),
-        cmocka_unit_test(test_two_bit_error_is_tolerated_only_in_last_transaction),
-        cmocka_unit_test(test_loss_of_any_sectors_of_the_last_transaction_is_tolerated),
-        cmocka_unit_test(test_damaged_page_before_a_successor_is_detected_at_any_position),
-        cmocka_unit_test(test_corrupt_or_truncated_header_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,15 +2,11 @@
 #include "raftstore/store/wakeup.h"
 
 #include "raftstore/base/buf.h"
+#include "tests/unit/support/test.h"
 
 #include <pthread.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
 #include <stdbool.h>
-#include <stddef.h>
-
-#include <cmocka.h>
 
 #define N_THREADS 3u
 #define N_SENDS   100000u
@@ -49,10 +45,9 @@ static void on_wakeup(void *arg)
 }
 
 /* A lost wakeup blocks the loop forever, so the test fails by timeout. */
-static void test_no_wakeup_is_lost_between_threads(void **state)
+TEST(test_no_wakeup_is_lost_between_threads)
 {
     struct rig rig = {0};
-    (void)state;
     assert_int_equal(uv_loop_init(&rig.loop), 0);
     assert_int_equal(wakeup_new(&rig.loop, on_wakeup, &rig, &rig.wakeup), 0);
     rig.threads_run = true;
@@ -64,10 +59,9 @@ static void test_no_wakeup_is_lost_between_threads(void **state)
     assert_int_equal(uv_loop_close(&rig.loop), 0);
 }
 
-static void test_pending_wakeups_are_coalesced(void **state)
+TEST(test_pending_wakeups_are_coalesced)
 {
     struct rig rig = {0};
-    (void)state;
     assert_int_equal(uv_loop_init(&rig.loop), 0);
     assert_int_equal(wakeup_new(&rig.loop, on_wakeup, &rig, &rig.wakeup), 0);
     for (unsigned i = 0; i < 5; i++)
@@ -84,13 +78,4 @@ static void test_pending_wakeups_are_coalesced(void **state)
     assert_int_equal(uv_run(&rig.loop, UV_RUN_DEFAULT), 0);
     assert_int_equal(rig.calls, 2);
     assert_int_equal(uv_loop_close(&rig.loop), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_no_wakeup_is_lost_between_threads),
-        cmocka_unit_test(test_pending_wakeups_are_coalesced),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

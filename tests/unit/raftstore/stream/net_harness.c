@@ -2,22 +2,18 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/wire/frame.h"
+#include "tests/unit/support/test.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/tcp.h>
 #include <poll.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 /* Much longer than the node's timeouts (5 s for a read or a hello), so that the node times out
  * before the test does, even on a busy machine. */

@@ -2,14 +2,10 @@
 #include "tests/unit/raftstore/stream/net_harness.h"
 
 #include "raftstore/wire/frame.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <sys/socket.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 enum { FRAME_BYTES = 64, SENDERS_MAX = 2 * STREAM_TURN_WAITERS };
 
@@ -76,11 +72,10 @@ static void finish(unsigned n_senders, unsigned n_frames)
     n_received = 0;
 }
 
-static void test_busy_streams_get_equal_shares(void **state)
+TEST(test_busy_streams_get_equal_shares)
 {
     enum { BUSY = 12, FRAMES = 2000, SHARE = STREAM_TURN_BYTES / BUSY / FRAME_BYTES };
     unsigned before[BUSY];
-    (void)state;
     net_begin(&net);
     for (unsigned i = 0; i < BUSY; i++)
         add_sender(&senders[i], FRAMES);
@@ -96,10 +91,9 @@ static void test_busy_streams_get_equal_shares(void **state)
     finish(BUSY + 1, BUSY * FRAMES + 1);
 }
 
-static void test_many_streams_take_turns(void **state)
+TEST(test_many_streams_take_turns)
 {
     enum { FRAMES = 200 };
-    (void)state;
     net_begin(&net);
     for (unsigned i = 0; i < SENDERS_MAX; i++)
         add_sender(&senders[i], FRAMES);
@@ -108,13 +102,4 @@ static void test_many_streams_take_turns(void **state)
     for (unsigned i = 0; i < SENDERS_MAX; i++)
         assert_true(senders[i].n_received > 0);
     finish(SENDERS_MAX, SENDERS_MAX * FRAMES);
-}
-
-int main(void)
-{
-    static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_busy_streams_get_equal_shares),
-        cmocka_unit_test(test_many_streams_take_turns),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

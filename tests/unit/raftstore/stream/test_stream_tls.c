@@ -2,12 +2,6 @@
  * tls_session directly. */
 #include "tests/unit/raftstore/stream/net_harness.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -19,6 +13,7 @@
 #include "raftstore/base/clock.h"
 #include "raftstore/stream/bind.h"
 #include "raftstore/wire/frame.h"
+#include "tests/unit/support/test.h"
 #include "tools/cli/setup/cert/ca.h"
 
 #define CLIENTS_MAX 64
@@ -214,11 +209,10 @@ static bool has_ended(void *arg)
 }
 
 /* Send the handshake and a frame one byte at a time, and expect the server's echo. */
-static void test_stream_works_with_one_byte_per_read(void **state)
+TEST(test_stream_works_with_one_byte_per_read)
 {
     struct server v;
     struct client c;
-    (void)state;
     server_begin(&v);
     client_begin(&c, &v);
     bool said = false;
@@ -243,11 +237,10 @@ static void test_stream_works_with_one_byte_per_read(void **state)
 }
 
 /* Several frames and the TLS close arrive in one read, and the receiver pauses after each frame. */
-static void test_paused_stream_delivers_all_frames_before_eof(void **state)
+TEST(test_paused_stream_delivers_all_frames_before_eof)
 {
     struct server v;
     struct client c;
-    (void)state;
     server_begin(&v);
     v.pausing = true;
     client_begin(&c, &v);
@@ -272,12 +265,11 @@ static void test_paused_stream_delivers_all_frames_before_eof(void **state)
 }
 
 /* Data written before the handshake completes is buffered and never sent as plaintext. */
-static void test_output_waits_for_the_handshake(void **state)
+TEST(test_output_waits_for_the_handshake)
 {
     struct server v;
     struct client c, silent;
     uint8_t bytes[64];
-    (void)state;
     server_begin(&v);
     v.first = "the secret";
     client_begin(&silent, &v);
@@ -313,13 +305,12 @@ static void clients_begin(struct client *clients, struct server *v)
 }
 
 /* Each iteration handles only a few of the concurrent handshakes, but all of them complete. */
-static void test_handshakes_per_loop_iteration_are_limited(void **state)
+TEST(test_handshakes_per_loop_iteration_are_limited)
 {
     static struct client clients[CLIENTS_MAX];
     struct server v;
     unsigned n_answered = 0, n_before = 0, n_open = 0;
     bool answered[CLIENTS_MAX] = {false};
-    (void)state;
     server_begin(&v);
     clients_begin(clients, &v);
     client_end(&clients[5]); /* One client disconnects while it is queued. */
@@ -360,11 +351,10 @@ static void test_handshakes_per_loop_iteration_are_limited(void **state)
 }
 
 /* Close the server while handshakes are still queued. */
-static void test_stream_can_close_while_its_handshake_is_queued(void **state)
+TEST(test_stream_can_close_while_its_handshake_is_queued)
 {
     static struct client clients[CLIENTS_MAX];
     struct server v;
-    (void)state;
     server_begin(&v);
     clients_begin(clients, &v);
     for (int i = 0; i < 4; i++)
@@ -375,12 +365,11 @@ static void test_stream_can_close_while_its_handshake_is_queued(void **state)
 }
 
 /* Reload the certificates without the CA of a connected client. */
-static void test_recheck_closes_streams_of_an_untrusted_ca(void **state)
+TEST(test_recheck_closes_streams_of_an_untrusted_ca)
 {
     struct server v;
     struct client c;
     char dir[100], command[400], *sentence = NULL;
-    (void)state;
     server_begin(&v);
     client_begin(&c, &v);
     client_open(&c, &v);
@@ -406,15 +395,4 @@ static void test_recheck_closes_streams_of_an_untrusted_ca(void **state)
     server_end(&v);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_stream_works_with_one_byte_per_read),
-        cmocka_unit_test(test_paused_stream_delivers_all_frames_before_eof),
-        cmocka_unit_test(test_output_waits_for_the_handshake),
-        cmocka_unit_test(test_handshakes_per_loop_iteration_are_limited),
-        cmocka_unit_test(test_stream_can_close_while_its_handshake_is_queued),
-        cmocka_unit_test(test_recheck_closes_streams_of_an_untrusted_ca),
-    };
-    return cmocka_run_group_tests_name("streams with TLS", tests, setup, teardown);
-}
+TEST_GROUP_FIXTURES(setup, teardown);

@@ -1,15 +1,10 @@
 /* Tests the audit log: escaping of untrusted text, the bounded queue and its drop reports,
  * rotation, and recovery of the last position. */
 #include "raftstore/telemetry/audit.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -101,9 +96,8 @@ static const char *behind_ts(const char *line)
     return line + 3 + 24 + 1;
 }
 
-static void test_untrusted_text_is_quoted(void **state)
+TEST(test_untrusted_text_is_quoted, setup, teardown)
 {
-    (void)state;
     static const struct {
         struct bytes value;
         const char *wanted;
@@ -159,9 +153,8 @@ static void grant(struct audit *a, const char *path, uint64_t index, uint64_t n)
     audit_end(a);
 }
 
-static void test_last_position_is_recovered_on_open(void **state)
+TEST(test_last_position_is_recovered_on_open, setup, teardown)
 {
-    (void)state;
     struct audit_position last = {1, 1, 1};
     struct audit *a = open_it(&last);
     assert_int_equal(last.index, 0);
@@ -196,9 +189,8 @@ static void test_last_position_is_recovered_on_open(void **state)
     audit_close(a);
 }
 
-static void test_reopen_after_rotation_writes_to_a_new_file(void **state)
+TEST(test_reopen_after_rotation_writes_to_a_new_file, setup, teardown)
 {
-    (void)state;
     char old[140];
     struct audit *a = open_it(NULL);
     (void)snprintf(old, sizeof old, "%s.1", file);
@@ -215,9 +207,8 @@ static void test_reopen_after_rotation_writes_to_a_new_file(void **state)
 }
 
 /* Logging does not block on a stalled reader, and the log reports the number of dropped lines. */
-static void test_blocked_reader_causes_reported_drops(void **state)
+TEST(test_blocked_reader_causes_reported_drops, setup, teardown)
 {
-    (void)state;
     struct audit *a;
     struct audit_position last;
     char *sentence = NULL;
@@ -267,9 +258,8 @@ static void test_blocked_reader_causes_reported_drops(void **state)
     (void)close(fd);
 }
 
-static void test_full_disk_causes_reported_drops(void **state)
+TEST(test_full_disk_causes_reported_drops)
 {
-    (void)state;
     struct audit *a;
     struct audit_position last;
     char *sentence = NULL;
@@ -282,9 +272,8 @@ static void test_full_disk_causes_reported_drops(void **state)
     audit_close(a);
 }
 
-static void test_lines_are_dropped_before_they_use_the_reserve(void **state)
+TEST(test_lines_are_dropped_before_they_use_the_reserve, setup, teardown)
 {
-    (void)state;
     static const struct {
         uint64_t disk_mib, reserve_mib;
     } disks[] = {{40, 32}, {2048, 512}, {10240, 1280}, {1000000, 2048}};
@@ -312,17 +301,4 @@ static int set_time_zone(void **state)
     return 0;
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_untrusted_text_is_quoted, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_last_position_is_recovered_on_open, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_reopen_after_rotation_writes_to_a_new_file, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_blocked_reader_causes_reported_drops, setup, teardown),
-        cmocka_unit_test(test_full_disk_causes_reported_drops),
-        cmocka_unit_test_setup_teardown(test_lines_are_dropped_before_they_use_the_reserve, setup,
-                                        teardown),
-    };
-    return cmocka_run_group_tests(tests, set_time_zone, NULL);
-}
+TEST_GROUP_FIXTURES(set_time_zone, NULL);

@@ -2,15 +2,10 @@
 #include "raftstore/telemetry/lock_losses.h"
 
 #include "raftstore/base/clock.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 static void add(struct lock_losses *t, const char *user, const char *host, uint64_t wall_s)
 {
@@ -31,10 +26,9 @@ static unsigned count(const struct lock_losses *t, uint64_t wall_s, const char *
     return n;
 }
 
-static void test_a_series_has_the_latest_time_and_stays_for_a_day(void **state)
+TEST(test_a_series_has_the_latest_time_and_stays_for_a_day)
 {
     struct lock_losses t = {0};
-    (void)state;
     assert_int_equal(count(&t, 0, "loss"), 0);
     add(&t, "http/a", "h", 100);
     add(&t, "http/a", "h", 300);
@@ -48,11 +42,10 @@ static void test_a_series_has_the_latest_time_and_stays_for_a_day(void **state)
     lock_losses_deinit(&t);
 }
 
-static void test_a_user_with_many_hosts_leaves_room_for_other_users(void **state)
+TEST(test_a_user_with_many_hosts_leaves_room_for_other_users)
 {
     struct lock_losses t = {0};
     char host[16];
-    (void)state;
     for (unsigned i = 0; i < 1000; i++) {
         (void)snprintf(host, sizeof host, "pod%u", i);
         add(&t, "http/a", host, 100);
@@ -64,11 +57,10 @@ static void test_a_user_with_many_hosts_leaves_room_for_other_users(void **state
     lock_losses_deinit(&t);
 }
 
-static void test_excess_users_share_a_series_until_others_are_old(void **state)
+TEST(test_excess_users_share_a_series_until_others_are_old)
 {
     struct lock_losses t = {0};
     char user[16];
-    (void)state;
     for (unsigned i = 0; i < 1000; i++) {
         (void)snprintf(user, sizeof user, "h:%u", i);
         add(&t, user, "h", 100 + i);
@@ -83,24 +75,12 @@ static void test_excess_users_share_a_series_until_others_are_old(void **state)
     lock_losses_deinit(&t);
 }
 
-static void test_names_that_are_not_utf8_get_different_labels(void **state)
+TEST(test_names_that_are_not_utf8_get_different_labels)
 {
     struct lock_losses t = {0};
-    (void)state;
     add(&t, "a", "\xfe", 100);
     add(&t, "a", "\xff", 100);
     assert_int_equal(count(&t, 100, "loss{"), 2);
     assert_int_equal(count(&t, 100, "host=\"?\""), 0);
     lock_losses_deinit(&t);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_series_has_the_latest_time_and_stays_for_a_day),
-        cmocka_unit_test(test_a_user_with_many_hosts_leaves_room_for_other_users),
-        cmocka_unit_test(test_excess_users_share_a_series_until_others_are_old),
-        cmocka_unit_test(test_names_that_are_not_utf8_get_different_labels),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

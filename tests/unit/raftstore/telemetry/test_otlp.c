@@ -1,20 +1,16 @@
 /* Tests the span exporter's settings from options and OpenTelemetry environment variables. */
 #include "raftstore/telemetry/otlp_headers.h"
 #include "raftstore/telemetry/otlp_settings.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 /* ---- Pairs ----------------------------------------------------------------------------- */
 
-static void test_key_value_lists_are_parsed(void **state)
+TEST(test_key_value_lists_are_parsed)
 {
-    (void)state;
     static const struct {
         const char *text;
         const char *key, *value; /* NULL: the list is invalid. */
@@ -48,9 +44,8 @@ static void test_key_value_lists_are_parsed(void **state)
 
 /* ---- URLs ------------------------------------------------------------------------------ */
 
-static void test_collector_url_is_validated_and_completed(void **state)
+TEST(test_collector_url_is_validated_and_completed)
 {
-    (void)state;
     static const struct {
         const char *url;
         enum otlp_url_kind kind;
@@ -145,9 +140,8 @@ read_settings(const char *environment, const struct otlp_config *config, struct 
 
 #define ENDPOINT "OTEL_EXPORTER_OTLP_ENDPOINT=http://localhost:1 "
 
-static void test_endpoint_comes_from_option_or_environment(void **state)
+TEST(test_endpoint_comes_from_option_or_environment)
 {
-    (void)state;
     static const struct {
         const char *environment, *option;
         const char *url; /* NULL: no spans. */
@@ -186,9 +180,8 @@ static void test_endpoint_comes_from_option_or_environment(void **state)
     }
 }
 
-static void test_sampler_comes_from_option_or_environment(void **state)
+TEST(test_sampler_comes_from_option_or_environment)
 {
-    (void)state;
     static const struct {
         const char *environment, *option;
         double given, ratio;
@@ -224,9 +217,8 @@ static void test_sampler_comes_from_option_or_environment(void **state)
     }
 }
 
-static void test_resource_attributes_come_from_defaults_and_environment(void **state)
+TEST(test_resource_attributes_come_from_defaults_and_environment)
 {
-    (void)state;
     struct otlp_config config = {.ratio = OTLP_RATIO_NONE, .service = "holdfastd", .instance = "a"};
     struct otlp_settings s;
     char host[256] = "";
@@ -253,9 +245,8 @@ static void test_resource_attributes_come_from_defaults_and_environment(void **s
     otlp_settings_deinit(&s);
 }
 
-static void test_transport_settings_come_from_environment(void **state)
+TEST(test_transport_settings_come_from_environment)
 {
-    (void)state;
     struct otlp_config config = {.ratio = OTLP_RATIO_NONE, .service = "x", .ca_file = "/mine"};
     struct otlp_settings s;
     read_settings(ENDPOINT
@@ -301,9 +292,8 @@ static void test_transport_settings_come_from_environment(void **state)
 
 /* ---- Header files ---------------------------------------------------------------------- */
 
-static void test_header_file_is_parsed_and_validated(void **state)
+TEST(test_header_file_is_parsed_and_validated)
 {
-    (void)state;
     static const struct {
         const char *text;
         const char *value; /* The Authorization header, or NULL if `text` is invalid. */
@@ -344,18 +334,4 @@ static void test_header_file_is_parsed_and_validated(void **state)
     assert_true(otlp_headers_read(file, &p, &sentence) < 0);
     assert_non_null(strstr(sentence, file));
     free(sentence);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_key_value_lists_are_parsed),
-        cmocka_unit_test(test_collector_url_is_validated_and_completed),
-        cmocka_unit_test(test_endpoint_comes_from_option_or_environment),
-        cmocka_unit_test(test_sampler_comes_from_option_or_environment),
-        cmocka_unit_test(test_resource_attributes_come_from_defaults_and_environment),
-        cmocka_unit_test(test_transport_settings_come_from_environment),
-        cmocka_unit_test(test_header_file_is_parsed_and_validated),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,14 +2,9 @@
 #include "raftstore/base/clock.h"
 #include "raftstore/telemetry/otlp_encode.h"
 #include "raftstore/telemetry/span.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #include <jansson.h>
 
@@ -24,9 +19,8 @@ static struct trace_context parent(const char *text, const char *state)
 #define SAMPLED "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 #define UNNOTED "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00"
 
-static void test_sampling_follows_the_parent_span(void **state)
+TEST(test_sampling_follows_the_parent_span)
 {
-    (void)state;
     struct trace_context yes = parent(SAMPLED, ""), no = parent(UNNOTED, "");
     struct spans *none = spans_new(0, 0), *all = spans_new(1, 0);
     assert_null(span_begin(NULL, "a", SPAN_SERVER, &yes, true));
@@ -59,9 +53,8 @@ static void test_sampling_follows_the_parent_span(void **state)
 }
 
 /* These samplers ignore the parent's sampled flag. */
-static void test_sampler_can_ignore_the_parent_span(void **state)
+TEST(test_sampler_can_ignore_the_parent_span)
 {
-    (void)state;
     struct trace_context yes = parent(SAMPLED, ""), no = parent(UNNOTED, "");
     struct spans *all = spans_new(1, 0), *none = spans_new(0, 0);
     spans_ignore_parents(all);
@@ -77,9 +70,8 @@ static void test_sampler_can_ignore_the_parent_span(void **state)
     spans_free(none);
 }
 
-static void test_full_queue_drops_the_newest_spans(void **state)
+TEST(test_full_queue_drops_the_newest_spans)
 {
-    (void)state;
     struct trace_context yes = parent(SAMPLED, "");
     struct spans *s = spans_new(0, 10);
     struct span_list list;
@@ -120,9 +112,8 @@ static const char *text_at(const json_t *o, const char *key)
     return text;
 }
 
-static void test_span_is_exported_as_otlp_json(void **state)
+TEST(test_span_is_exported_as_otlp_json)
 {
-    (void)state;
     struct trace_context yes = parent(SAMPLED, "congo=t61");
     struct spans *s = spans_new(0, 0);
     struct span_list list;
@@ -179,15 +170,4 @@ static void test_span_is_exported_as_otlp_json(void **state)
     TAILQ_REMOVE(&list, span, link);
     span_free(span);
     spans_free(s);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_sampling_follows_the_parent_span),
-        cmocka_unit_test(test_sampler_can_ignore_the_parent_span),
-        cmocka_unit_test(test_full_queue_drops_the_newest_spans),
-        cmocka_unit_test(test_span_is_exported_as_otlp_json),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,9 @@
 /* Tests the counts by user: ranking, expiry, the bound on memory, log lines and labels. */
 #include "raftstore/telemetry/user_counts.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 static void add(struct user_counts *t, const char *user, enum user_measure measure, uint64_t n)
 {
@@ -48,9 +43,8 @@ static unsigned end_periods(struct user_counts *t, unsigned n)
     return n_lines;
 }
 
-static void test_each_measure_lists_its_three_highest_counts(void **state)
+TEST(test_each_measure_lists_its_three_highest_counts)
 {
-    (void)state;
     struct user_counts t = {0};
     add(&t, "a", USER_REQUESTS, 200);
     add(&t, "b", USER_REQUESTS, 400);
@@ -63,9 +57,8 @@ static void test_each_measure_lists_its_three_highest_counts(void **state)
     user_counts_deinit(&t);
 }
 
-static void test_quiet_users_are_neither_listed_nor_logged(void **state)
+TEST(test_quiet_users_are_neither_listed_nor_logged)
 {
-    (void)state;
     struct user_counts t = {0};
     add(&t, "a", USER_REQUESTS, 99);
     add(&t, "a", USER_REFUSALS, 9);
@@ -75,9 +68,8 @@ static void test_quiet_users_are_neither_listed_nor_logged(void **state)
     user_counts_deinit(&t);
 }
 
-static void test_requests_add_up_over_periods_and_connections_do_not(void **state)
+TEST(test_requests_add_up_over_periods_and_connections_do_not)
 {
-    (void)state;
     struct user_counts t = {0};
     for (unsigned i = 0; i < 3; i++) {
         add(&t, "a", USER_REQUESTS, 40);
@@ -88,9 +80,8 @@ static void test_requests_add_up_over_periods_and_connections_do_not(void **stat
     user_counts_deinit(&t);
 }
 
-static void test_a_user_is_forgotten_after_a_minute(void **state)
+TEST(test_a_user_is_forgotten_after_a_minute)
 {
-    (void)state;
     struct user_counts t = {0};
     add(&t, "a", USER_REQUESTS, 100);
     (void)end_periods(&t, USER_COUNTS_PERIODS - 1);
@@ -99,9 +90,8 @@ static void test_a_user_is_forgotten_after_a_minute(void **state)
     assert_null(t.users);
 }
 
-static void test_a_full_table_forgets_occasional_users_but_not_a_busy_one(void **state)
+TEST(test_a_full_table_forgets_occasional_users_but_not_a_busy_one)
 {
-    (void)state;
     struct user_counts t = {0};
     add(&t, "early:0", USER_REQUESTS, 1);
     for (uint32_t uid = 0; uid < 50 * USER_COUNTS_MAX; uid++) {
@@ -114,9 +104,8 @@ static void test_a_full_table_forgets_occasional_users_but_not_a_busy_one(void *
     user_counts_deinit(&t);
 }
 
-static void test_counts_saturate_and_invalid_names_are_ignored(void **state)
+TEST(test_counts_saturate_and_invalid_names_are_ignored)
 {
-    (void)state;
     struct user_counts t = {0};
     const char too_long[LOCK_USER_BYTES_MAX + 1] = "x";
     add(&t, "a", USER_REQUESTS, 5);
@@ -127,9 +116,8 @@ static void test_counts_saturate_and_invalid_names_are_ignored(void **state)
     user_counts_deinit(&t);
 }
 
-static void test_a_steady_loop_is_logged_once(void **state)
+TEST(test_a_steady_loop_is_logged_once)
 {
-    (void)state;
     struct user_counts t = {0};
     unsigned n_lines = 0;
     for (unsigned i = 0; i < 3 * USER_COUNTS_PERIODS; i++) {
@@ -140,9 +128,8 @@ static void test_a_steady_loop_is_logged_once(void **state)
     user_counts_deinit(&t);
 }
 
-static void test_changing_top_users_are_logged_once_a_minute(void **state)
+TEST(test_changing_top_users_are_logged_once_a_minute)
 {
-    (void)state;
     struct user_counts t = {0};
     unsigned n_lines = 0;
     for (unsigned i = 0; i < 3 * USER_COUNTS_PERIODS; i++) {
@@ -153,9 +140,8 @@ static void test_changing_top_users_are_logged_once_a_minute(void **state)
     user_counts_deinit(&t);
 }
 
-static void test_labels_are_escaped(void **state)
+TEST(test_labels_are_escaped)
 {
-    (void)state;
     struct user_counts t = {0};
     struct top_users top;
     struct buf out = BUF_INIT;
@@ -166,20 +152,4 @@ static void test_labels_are_escaped(void **state)
     assert_non_null(strstr((const char *)out.data, "{by=\"open\",user=\"a\\\"\\n:1\"} 20\n"));
     buf_deinit(&out);
     user_counts_deinit(&t);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_each_measure_lists_its_three_highest_counts),
-        cmocka_unit_test(test_quiet_users_are_neither_listed_nor_logged),
-        cmocka_unit_test(test_requests_add_up_over_periods_and_connections_do_not),
-        cmocka_unit_test(test_a_user_is_forgotten_after_a_minute),
-        cmocka_unit_test(test_a_full_table_forgets_occasional_users_but_not_a_busy_one),
-        cmocka_unit_test(test_counts_saturate_and_invalid_names_are_ignored),
-        cmocka_unit_test(test_a_steady_loop_is_logged_once),
-        cmocka_unit_test(test_changing_top_users_are_logged_once_a_minute),
-        cmocka_unit_test(test_labels_are_escaped),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,4 @@
 /* Tests when raftstore/tls/renewal reloads certificate files. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include <stdbool.h>
 #include <stdio.h>
@@ -13,6 +7,7 @@
 #include <unistd.h>
 
 #include "raftstore/tls/renewal.h"
+#include "tests/unit/support/test.h"
 
 static const char *const names[] = {"ca.crt", "tls.crt", "tls.key", "next", "other"};
 static char dir[] = "/tmp/holdfast-renewal-XXXXXX";
@@ -64,18 +59,16 @@ static struct renewal in_use(void)
     return r;
 }
 
-static void unchanged_files_are_not_reloaded(void **state)
+TEST(unchanged_files_are_not_reloaded)
 {
     struct renewal r = in_use();
-    (void)state;
     for (int i = 0; i < 100; i++)
         assert_false(looks_renewed(&r));
 }
 
-static void reload_waits_until_all_files_are_replaced(void **state)
+TEST(reload_waits_until_all_files_are_replaced)
 {
     struct renewal r = in_use();
-    (void)state;
     put("tls.crt");
     assert_false(looks_renewed(&r));
     put("tls.key");
@@ -86,10 +79,9 @@ static void reload_waits_until_all_files_are_replaced(void **state)
     assert_false(looks_renewed(&r));
 }
 
-static void change_during_a_reload_is_detected(void **state)
+TEST(change_during_a_reload_is_detected)
 {
     struct renewal r = in_use();
-    (void)state;
     renewal_begin(&r);
     put("tls.key");
     renewal_end(&r);
@@ -97,10 +89,9 @@ static void change_during_a_reload_is_detected(void **state)
     assert_true(looks_renewed(&r));
 }
 
-static void failed_reload_is_retried_after_a_delay_or_a_change(void **state)
+TEST(failed_reload_is_retried_after_a_delay_or_a_change)
 {
     struct renewal r = in_use();
-    (void)state;
     put("tls.crt");
     assert_false(looks_renewed(&r));
     assert_true(looks_renewed(&r));
@@ -114,11 +105,10 @@ static void failed_reload_is_retried_after_a_delay_or_a_change(void **state)
     assert_true(looks_renewed(&r));
 }
 
-static void new_crl_or_changed_extra_file_triggers_a_reload(void **state)
+TEST(new_crl_or_changed_extra_file_triggers_a_reload)
 {
     struct renewal r = in_use();
     char path[64], list[64];
-    (void)state;
     path_of("other", path);
     path_of("ca.crl", list);
     r.file[1] = path;
@@ -135,11 +125,10 @@ static void new_crl_or_changed_extra_file_triggers_a_reload(void **state)
     assert_int_equal(unlink(list), 0);
 }
 
-static void watcher_can_be_freed_during_a_poll(void **state)
+TEST(watcher_can_be_freed_during_a_poll)
 {
     struct renewal r = in_use();
     unsigned before = n_renewed;
-    (void)state;
     put("tls.crt");
     assert_false(looks_renewed(&r));
     renewal_poll(&r, uv_default_loop());
@@ -166,15 +155,4 @@ static int remove_dir(void **state)
     return rmdir(dir);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(unchanged_files_are_not_reloaded),
-        cmocka_unit_test(reload_waits_until_all_files_are_replaced),
-        cmocka_unit_test(change_during_a_reload_is_detected),
-        cmocka_unit_test(failed_reload_is_retried_after_a_delay_or_a_change),
-        cmocka_unit_test(new_crl_or_changed_extra_file_triggers_a_reload),
-        cmocka_unit_test(watcher_can_be_freed_during_a_poll),
-    };
-    return cmocka_run_group_tests(tests, make_dir, remove_dir);
-}
+TEST_GROUP_FIXTURES(make_dir, remove_dir);

@@ -1,10 +1,4 @@
 /* Tests two TLS sessions that are connected in memory, with certificates from Holdfast's CA. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include <errno.h>
 #include <stdio.h>
@@ -15,6 +9,7 @@
 
 #include "raftstore/base/random.h"
 #include "raftstore/tls/tls.h"
+#include "tests/unit/support/test.h"
 #include "tools/cli/setup/cert/ca.h"
 
 static char base[64];
@@ -119,11 +114,10 @@ static void pair_close(struct pair *p)
     }
 }
 
-static void test_data_arrives_intact_in_chunks_of_any_size(void **state)
+TEST(test_data_arrives_intact_in_chunks_of_any_size)
 {
     struct random random = {.state = 7};
     struct pair p;
-    (void)state;
     for (size_t piece = 1; piece < 100000; piece = piece * 7 + 3) {
         size_t size = piece < 100 ? 3000 : 1000000;
         struct buf sent = BUF_INIT;
@@ -171,9 +165,8 @@ static void refused(const char *client, const char *server, bool by_server, cons
     pair_close(&p);
 }
 
-static void test_untrusted_or_expired_certificate_is_rejected(void **state)
+TEST(test_untrusted_or_expired_certificate_is_rejected)
 {
-    (void)state;
     refused("foreign", "node1", false, "CA is unknown"); /* The client verifies first. */
     refused("mount", "foreign", false, "CA is unknown");
     refused("expired", "node1", true, "expired");
@@ -253,9 +246,8 @@ static int stranger_try(const char *priorities, const char *alpn)
     return x.status;
 }
 
-static void test_client_needs_certificate_tls13_and_alpn(void **state)
+TEST(test_client_needs_certificate_tls13_and_alpn)
 {
-    (void)state;
     assert_int_equal(stranger_try("NORMAL", "holdfast/1"), -EACCES); /* No certificate. */
     assert_int_equal(stranger_try("NORMAL:-VERS-ALL:+VERS-TLS1.2", "holdfast/1"), -EPROTO);
     assert_int_equal(stranger_try("NORMAL", "http/1.1"), -EPROTO);
@@ -263,10 +255,9 @@ static void test_client_needs_certificate_tls13_and_alpn(void **state)
 
 /* GnuTLS updates its keys after 2^24 records, and a peer may do so at any time. Data that
  * follows the KeyUpdate in the same read must not be lost. */
-static void test_key_update_loses_no_data(void **state)
+TEST(test_key_update_loses_no_data)
 {
     struct stranger x;
-    (void)state;
     stranger_begin(&x, "NORMAL", "holdfast/1");
     assert_true(gnutls_certificate_set_x509_key_file(x.credentials, at("mount/tls.crt"),
                                                      at("mount/tls.key"),
@@ -302,13 +293,12 @@ static void test_key_update_loses_no_data(void **state)
 
 /* A handshake message can declare 16 MiB. The server must not buffer that much for an
  * unauthenticated client. */
-static void test_oversized_handshake_message_is_rejected(void **state)
+TEST(test_oversized_handshake_message_is_rejected)
 {
     struct tls_context *c = load("node1");
     struct tls_session *s = tls_session_new(c, TLS_SERVER);
     struct buf plain = BUF_INIT;
     int rv = 0, n = 0;
-    (void)state;
     tls_context_unref(c);
     for (; rv == 0 && n < 100; n++) {
         uint8_t record[5 + 1024] = {22, 3, 1, 4, 0};
@@ -324,10 +314,9 @@ static void test_oversized_handshake_message_is_rejected(void **state)
 }
 
 /* Corruption in transit must not be reported as a rejected certificate. */
-static void test_corrupt_record_is_a_protocol_error(void **state)
+TEST(test_corrupt_record_is_a_protocol_error)
 {
     struct pair p;
-    (void)state;
     pair_open(&p, "mount", "node1");
     pair_run(&p, 100000);
     assert_int_equal(tls_output(p.side[0], bytes_str("attack at dawn")), 0);
@@ -341,10 +330,9 @@ static void test_corrupt_record_is_a_protocol_error(void **state)
     pair_close(&p);
 }
 
-static void test_invalid_input_yields_no_plaintext(void **state)
+TEST(test_invalid_input_yields_no_plaintext)
 {
     struct random random = {.state = 3};
-    (void)state;
     for (int round = 0; round < 300; round++) {
         struct pair p;
         uint8_t bytes[600];
@@ -378,12 +366,11 @@ static void write_file(const char *path, const char *text)
     assert_int_equal(fclose(f), 0);
 }
 
-static void test_certificate_files_are_validated_on_load(void **state)
+TEST(test_certificate_files_are_validated_on_load)
 {
     struct tls_context *c = load("mount");
     char *sentence = NULL;
     struct identity identity;
-    (void)state;
     assert_string_equal(tls_context_identity(c)->name, "host-a");
     assert_true(tls_context_expires_s(c) > 0);
     tls_context_unref(c);
@@ -400,7 +387,7 @@ static void test_certificate_files_are_validated_on_load(void **state)
     free(sentence);
 }
 
-static void test_identity_uri_is_validated(void **state)
+TEST(test_identity_uri_is_validated)
 {
     static const char *const bad[] = {
         "holdfast:",           "holdfast:node",    "holdfast:node/",       "holdfast:node/0",
@@ -409,7 +396,6 @@ static void test_identity_uri_is_validated(void **state)
     };
     struct identity i;
     char text[IDENTITY_URI_BYTES_MAX + 1];
-    (void)state;
     assert_int_equal(identity_parse(bytes_str("https://example.org"), &i), -ENOENT);
     for (size_t k = 0; k < sizeof bad / sizeof bad[0]; k++)
         assert_int_equal(identity_parse(bytes_str(bad[k]), &i), -EINVAL);
@@ -418,18 +404,4 @@ static void test_identity_uri_is_validated(void **state)
     assert_string_equal(identity_format(&i, text), "holdfast:gateway/gw-1.example");
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_identity_uri_is_validated),
-        cmocka_unit_test(test_certificate_files_are_validated_on_load),
-        cmocka_unit_test(test_data_arrives_intact_in_chunks_of_any_size),
-        cmocka_unit_test(test_untrusted_or_expired_certificate_is_rejected),
-        cmocka_unit_test(test_client_needs_certificate_tls13_and_alpn),
-        cmocka_unit_test(test_invalid_input_yields_no_plaintext),
-        cmocka_unit_test(test_key_update_loses_no_data),
-        cmocka_unit_test(test_oversized_handshake_message_is_rejected),
-        cmocka_unit_test(test_corrupt_record_is_a_protocol_error),
-    };
-    return cmocka_run_group_tests_name("tls", tests, setup, teardown);
-}
+TEST_GROUP_FIXTURES(setup, teardown);

@@ -1,11 +1,5 @@
 /* Tests certificate validation with features that Holdfast's CA does not use: intermediate CAs,
  * RSA, revocation and unusual names. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "tests/unit/support/support.h"
 
@@ -20,6 +14,7 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/tls/tls_impl.h"
+#include "tests/unit/support/test.h"
 #include "tools/cli/setup/cert/ca.h"
 
 #define HOUR_S 3600
@@ -226,9 +221,8 @@ static int teardown(void **state)
 }
 
 /* tls.crt may contain a chain, while peers trust only the root CA. */
-static void test_chain_with_intermediate_ca_is_accepted(void **state)
+TEST(test_chain_with_intermediate_ca_is_accepted)
 {
-    (void)state;
     struct made middle = make((struct wish){.cn = "middle", .by = &root, .ca = true});
     struct made leaf = make((struct wish){.cn = "m", .uri = {"holdfast:mount/far"}, .by = &middle});
     put_all("chain", &root, &leaf);
@@ -243,9 +237,8 @@ static void test_chain_with_intermediate_ca_is_accepted(void **state)
     made_free(&leaf);
 }
 
-static void test_rsa_certificate_is_accepted(void **state)
+TEST(test_rsa_certificate_is_accepted)
 {
-    (void)state;
     struct made leaf = make((struct wish){
         .cn = "r", .uri = {"holdfast:mount/rsa"}, .by = &root, .kind = GNUTLS_PK_RSA});
     put_all("rsa", &root, &leaf);
@@ -255,9 +248,8 @@ static void test_rsa_certificate_is_accepted(void **state)
 }
 
 /* A node's certificate cannot act as a CA. */
-static void test_certificate_signed_by_a_leaf_is_rejected(void **state)
+TEST(test_certificate_signed_by_a_leaf_is_rejected)
 {
-    (void)state;
     struct made forged = make((struct wish){.cn = "f", .uri = {"holdfast:node/2"}, .by = &node});
     put_all("forged", &root, &forged);
     put_crt("forged", "tls.crt", &node, "ae");
@@ -330,7 +322,7 @@ static void must_refuse(const char *dir, const char *server)
 }
 
 /* A certificate without a unique identity is rejected, both from a peer and on load. */
-static void test_certificate_needs_exactly_one_valid_identity(void **state)
+TEST(test_certificate_needs_exactly_one_valid_identity)
 {
     static const struct wish wishes[] = {
         {.cn = "holdfast:node/1"},
@@ -341,7 +333,6 @@ static void test_certificate_needs_exactly_one_valid_identity(void **state)
         {.cn = "bad", .uri = {"holdfast:node/0"}},
         {.cn = "case", .uri = {"HOLDFAST:node/1"}},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof wishes / sizeof wishes[0]; i++) {
         struct wish w = wishes[i];
         struct tls_context *c = NULL;
@@ -357,10 +348,9 @@ static void test_certificate_needs_exactly_one_valid_identity(void **state)
     }
 }
 
-static void test_certificate_outside_its_validity_period_is_rejected(void **state)
+TEST(test_certificate_outside_its_validity_period_is_rejected)
 {
     char *sentence;
-    (void)state;
     struct made late = make((struct wish){
         .cn = "l", .uri = {"holdfast:client/l"}, .by = &root, .from_s = -HOUR_S, .to_s = -60});
     struct made early = make((struct wish){.cn = "e",
@@ -388,11 +378,10 @@ static void test_certificate_outside_its_validity_period_is_rejected(void **stat
 }
 
 /* During a CA rotation both CAs are trusted, even if `holdfast cert` created both. */
-static void test_two_cas_are_trusted_during_rotation(void **state)
+TEST(test_two_cas_are_trusted_during_rotation)
 {
     char a[160], b[160], out[160], *sentence = NULL;
     struct identity identity;
-    (void)state;
     (void)snprintf(a, sizeof a, "%s/ca-a", base);
     (void)snprintf(b, sizeof b, "%s/ca-b", base);
     assert_int_equal(ca_create(a, 10, &sentence), 1);
@@ -451,10 +440,9 @@ static void list_refused(int error, const char *why)
 }
 
 /* A CRL that cannot be verified is rejected, regardless of its contents. */
-static void test_untrusted_or_expired_crl_is_rejected(void **state)
+TEST(test_untrusted_or_expired_crl_is_rejected)
 {
     struct meeting m;
-    (void)state;
     struct made other = make((struct wish){.cn = "other", .ca = true});
     struct made leaf = make((struct wish){.cn = "x", .uri = {"holdfast:mount/x"}, .by = &root});
     put_all("lists", &root, &node);
@@ -484,12 +472,11 @@ static void test_untrusted_or_expired_crl_is_rejected(void **state)
     made_free(&leaf);
 }
 
-static void test_revoked_certificate_is_rejected(void **state)
+TEST(test_revoked_certificate_is_rejected)
 {
     struct tls_context *c;
     char *sentence;
     struct meeting m, other;
-    (void)state;
     struct made stolen =
         make((struct wish){.cn = "s", .uri = {"holdfast:mount/stolen"}, .by = &root});
     struct made good = make((struct wish){.cn = "g", .uri = {"holdfast:mount/good"}, .by = &root});
@@ -534,12 +521,11 @@ static void test_revoked_certificate_is_rejected(void **state)
 }
 
 /* A failed attempt leaves no file that would block a retry. */
-static void test_failed_certificate_issuance_can_be_retried(void **state)
+TEST(test_failed_certificate_issuance_can_be_retried)
 {
     char ca[160], out[160], path[200], *sentence = NULL;
     struct identity identity;
     struct stat st;
-    (void)state;
     (void)snprintf(ca, sizeof ca, "%s/ca-again", base);
     (void)snprintf(out, sizeof out, "%s/again", base);
     (void)snprintf(path, sizeof path, "%s/tls.crt", out);
@@ -567,18 +553,4 @@ static void test_failed_certificate_issuance_can_be_retried(void **state)
     (void)umask(mask);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_chain_with_intermediate_ca_is_accepted),
-        cmocka_unit_test(test_rsa_certificate_is_accepted),
-        cmocka_unit_test(test_certificate_signed_by_a_leaf_is_rejected),
-        cmocka_unit_test(test_certificate_needs_exactly_one_valid_identity),
-        cmocka_unit_test(test_certificate_outside_its_validity_period_is_rejected),
-        cmocka_unit_test(test_two_cas_are_trusted_during_rotation),
-        cmocka_unit_test(test_untrusted_or_expired_crl_is_rejected),
-        cmocka_unit_test(test_revoked_certificate_is_rejected),
-        cmocka_unit_test(test_failed_certificate_issuance_can_be_retried),
-    };
-    return cmocka_run_group_tests_name("tls certificates", tests, setup, teardown);
-}
+TEST_GROUP_FIXTURES(setup, teardown);

@@ -2,13 +2,9 @@
 #include "fs/proxy/permissions.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/command_fields.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define TYPE_U32    PROTOBUF_C_TYPE_UINT32
 #define TYPE_U64    PROTOBUF_C_TYPE_UINT64
@@ -27,9 +23,8 @@ static const struct row {
 
 #define N_ROWS (sizeof rows / sizeof rows[0])
 
-static void test_each_field_has_a_matching_row(void **state)
+TEST(test_each_field_has_a_matching_row)
 {
-    (void)state;
     for (unsigned i = 0; i < hf__command__descriptor.n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &hf__command__descriptor.fields[i];
         if (i >= N_ROWS || rows[i].number != field->id || rows[i].type != field->type ||
@@ -39,10 +34,9 @@ static void test_each_field_has_a_matching_row(void **state)
     assert_int_equal(N_ROWS, hf__command__descriptor.n_fields);
 }
 
-static void test_users_may_set_exactly_the_unprivileged_fields(void **state)
+TEST(test_users_may_set_exactly_the_unprivileged_fields)
 {
     static uint8_t text[] = "a";
-    (void)state;
     for (const struct row *row = rows; row < rows + N_ROWS; row++) {
         const ProtobufCFieldDescriptor *field =
             protobuf_c_message_descriptor_get_field(&hf__command__descriptor, row->number);
@@ -59,13 +53,4 @@ static void test_users_may_set_exactly_the_unprivileged_fields(void **state)
         if (proxy_allows_command(&command, &why) != (row->sender == ANY_USER))
             fail_msg("the socket does not follow the row of Command.%s", row->name);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_each_field_has_a_matching_row),
-        cmocka_unit_test(test_users_may_set_exactly_the_unprivileged_fields),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,12 +4,9 @@
 
 #include "saved.pb-c.h"
 #include "saved_locks.pb-c.h"
+#include "tests/unit/support/test.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #define ROUNDS    3000
 #define DEPTH_MAX 4
@@ -114,12 +111,11 @@ any_message(struct arena *a, const ProtobufCMessageDescriptor *d, int depth)
     return m;
 }
 
-static void test_encoder_matches_protobuf_c(void **state)
+TEST(test_encoder_matches_protobuf_c)
 {
     struct arena a;
     struct buf out = BUF_INIT;
     size_t total = 0;
-    (void)state;
     arena_init(&a);
     for (unsigned i = 0; i < ROUNDS; i++) {
         const ProtobufCMessageDescriptor *d = types[i % (sizeof types / sizeof types[0])];
@@ -163,11 +159,10 @@ static bool parse_both(struct arena *a, const ProtobufCMessageDescriptor *d, str
     return true;
 }
 
-static void test_decoder_matches_protobuf_c(void **state)
+TEST(test_decoder_matches_protobuf_c)
 {
     struct arena a;
     unsigned n_refused = 0, n_taken = 0;
-    (void)state;
     arena_init(&a);
     for (unsigned i = 0; i < ROUNDS; i++) {
         const ProtobufCMessageDescriptor *d = types[i % (sizeof types / sizeof types[0])];
@@ -186,11 +181,4 @@ static void test_decoder_matches_protobuf_c(void **state)
     }
     assert_true(n_refused > ROUNDS && n_taken > ROUNDS);
     arena_deinit(&a);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_encoder_matches_protobuf_c),
-                                       cmocka_unit_test(test_decoder_matches_protobuf_c)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

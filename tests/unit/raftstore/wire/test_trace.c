@@ -1,16 +1,11 @@
 /* Tests the validation and propagation of W3C Trace Context. */
 #include "raftstore/base/trace.h"
 #include "raftstore/wire/trace.h"
+#include "tests/unit/support/test.h"
 
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #define ID   "4bf92f3577b34da6a3ce929d0e0e4736"
 #define SPAN "00f067aa0ba902b7"
@@ -54,9 +49,8 @@ static const struct {
     {"00-" ID "-" SPAN "-01, 00-" ID "-" SPAN "-01", false, 0},
 };
 
-static void test_traceparent_is_parsed_and_validated(void **state)
+TEST(test_traceparent_is_parsed_and_validated)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof parents / sizeof parents[0]; i++) {
         struct trace_context t = {.flags = 77, .state = "k=v"};
         char text[TRACE_PARENT_BYTES + 1];
@@ -82,9 +76,8 @@ static void test_traceparent_is_parsed_and_validated(void **state)
 }
 
 /* Try every value for every byte. The header must be rejected, or be formatted back unchanged. */
-static void test_every_traceparent_byte_is_validated(void **state)
+TEST(test_every_traceparent_byte_is_validated)
 {
-    (void)state;
     const char *good = "00-" ID "-" SPAN "-01";
     for (size_t i = 0; i < TRACE_PARENT_BYTES; i++) {
         for (unsigned c = 0; c < 256; c++) {
@@ -143,9 +136,8 @@ static const struct {
     {"a=1;b=2\n", NULL},
 };
 
-static void test_tracestate_is_parsed_and_validated(void **state)
+TEST(test_tracestate_is_parsed_and_validated)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof states / sizeof states[0]; i++) {
         char out[TRACE_STATE_BYTES_MAX + 1] = "x";
         bool valid = trace_state_parse(bytes_str(states[i].in), out);
@@ -155,9 +147,8 @@ static void test_tracestate_is_parsed_and_validated(void **state)
     }
 }
 
-static void test_tracestate_size_limits_are_enforced(void **state)
+TEST(test_tracestate_size_limits_are_enforced)
 {
-    (void)state;
     char out[TRACE_STATE_BYTES_MAX + 1];
     char text[9000] = "";
     for (unsigned i = 0; i < 32; i++)
@@ -190,9 +181,8 @@ static void test_tracestate_size_limits_are_enforced(void **state)
     assert_false(trace_state_parse(bytes_str(text), out));
 }
 
-static void test_new_traces_get_distinct_valid_ids(void **state)
+TEST(test_new_traces_get_distinct_valid_ids)
 {
-    (void)state;
     struct random random = {7};
     struct trace_context a, b, copy;
     char text[TRACE_PARENT_BYTES + 1];
@@ -208,9 +198,8 @@ static void test_new_traces_get_distinct_valid_ids(void **state)
     assert_memory_not_equal(a.span_id, copy.span_id, sizeof a.span_id);
 }
 
-static void test_sampling_matches_the_ratio(void **state)
+TEST(test_sampling_matches_the_ratio)
 {
-    (void)state;
     struct random random = {1};
     unsigned n = 0;
     for (unsigned i = 0; i < 10000; i++) {
@@ -225,9 +214,8 @@ static void test_sampling_matches_the_ratio(void **state)
     assert_uint_in_range(n, 850, 1150); /* The seed is fixed. */
 }
 
-static void test_ratio_must_be_a_decimal_from_0_to_1(void **state)
+TEST(test_ratio_must_be_a_decimal_from_0_to_1)
 {
-    (void)state;
     static const char *const bad[] = {"",    ".",  "1.1",  "2",   "-1",  "+1", "1e-1",
                                       "0,5", " 1", "0.5x", "nan", "inf", "0x1"};
     double ratio = 7;
@@ -243,9 +231,8 @@ static void test_ratio_must_be_a_decimal_from_0_to_1(void **state)
 }
 
 /* Encode and decode a context. Malformed input yields no context. */
-static void test_trace_context_survives_wire_encoding(void **state)
+TEST(test_trace_context_survives_wire_encoding)
 {
-    (void)state;
     struct trace_context t, back;
     uint8_t packed[WIRE_TRACE_BYTES_MAX];
     assert_true(trace_parse(bytes_str("00-" ID "-" SPAN "-01"), &t));
@@ -284,19 +271,4 @@ static void test_trace_context_survives_wire_encoding(void **state)
     assert_false(
         wire_trace_read(bytes_of("\x0a\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01", 11), &back));
     assert_false(wire_trace_read(bytes_of("\x0b", 1), &back)); /* A group. */
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_traceparent_is_parsed_and_validated),
-        cmocka_unit_test(test_every_traceparent_byte_is_validated),
-        cmocka_unit_test(test_tracestate_is_parsed_and_validated),
-        cmocka_unit_test(test_tracestate_size_limits_are_enforced),
-        cmocka_unit_test(test_new_traces_get_distinct_valid_ids),
-        cmocka_unit_test(test_sampling_matches_the_ratio),
-        cmocka_unit_test(test_trace_context_survives_wire_encoding),
-        cmocka_unit_test(test_ratio_must_be_a_decimal_from_0_to_1),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

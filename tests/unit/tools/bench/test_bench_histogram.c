@@ -1,13 +1,9 @@
 /* Tests the benchmark's histogram against a sorted array. */
 #include "raftstore/base/random.h"
+#include "tests/unit/support/test.h"
 #include "tools/bench/holdfast_bench/histogram.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #define N 20000u
 
@@ -18,25 +14,23 @@ static int compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static void test_quantile_of_an_empty_histogram_is_zero(void **state)
+TEST(test_quantile_of_an_empty_histogram_is_zero)
 {
     struct histogram *h = calloc(1, sizeof *h);
 
-    (void)state;
     assert_non_null(h);
     assert_int_equal(histogram_quantile_ns(h, 0.5), 0);
     free(h);
 }
 
 /* Every quantile lies at or above the true one, and at most 1/32 above. */
-static void test_quantile_error_is_bounded(void **state)
+TEST(test_quantile_error_is_bounded)
 {
     struct histogram *h = calloc(1, sizeof *h);
     uint64_t *values = calloc(N, sizeof *values);
     struct random random = {7};
     static const double parts[] = {0.0001, 0.01, 0.5, 0.9, 0.99, 0.999, 1.0};
 
-    (void)state;
     assert_non_null(h);
     assert_non_null(values);
     for (unsigned i = 0; i < N; i++) {
@@ -57,12 +51,11 @@ static void test_quantile_error_is_bounded(void **state)
     free(h);
 }
 
-static void test_histograms_merge(void **state)
+TEST(test_histograms_merge)
 {
     struct histogram *a = calloc(1, sizeof *a);
     struct histogram *b = calloc(1, sizeof *b);
 
-    (void)state;
     assert_non_null(a);
     assert_non_null(b);
     for (unsigned i = 1; i <= 10; i++)
@@ -76,14 +69,4 @@ static void test_histograms_merge(void **state)
     assert_int_equal(histogram_quantile_ns(a, 1.0), 10);
     free(a);
     free(b);
-}
-
-int main(void)
-{
-    static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_quantile_of_an_empty_histogram_is_zero),
-        cmocka_unit_test(test_quantile_error_is_bounded),
-        cmocka_unit_test(test_histograms_merge),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,6 @@
 /* Tests how `holdfast run` finds the descendants of its command. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "tests/unit/support/test.h"
 #include "tools/cli/run/run.h"
 
 #include <stdio.h>
@@ -42,10 +37,9 @@ static void reap_all(struct descendants *d)
         descendants_reaped(d, pid);
 }
 
-static void preexisting_children_are_not_descendants(void **state)
+TEST(preexisting_children_are_not_descendants)
 {
     struct descendants d;
-    (void)state;
     pid_t stranger = start("sleep 1000 & echo; wait");
     descendants_init(&d);
     assert_false(descendants_are_left(&d));
@@ -75,10 +69,9 @@ static void preexisting_children_are_not_descendants(void **state)
     descendants_deinit(&d);
 }
 
-static void no_process_is_signalled_twice(void **state)
+TEST(no_process_is_signalled_twice)
 {
     struct descendants d;
-    (void)state;
     descendants_init(&d);
     pid_t here = start("(setsid sh -c 'echo; exec sleep 1000') & exec sleep 1000");
     pid_t elsewhere = start("exec setsid -w sh -c 'echo; exec sleep 1000'");
@@ -97,11 +90,10 @@ static void no_process_is_signalled_twice(void **state)
     descendants_deinit(&d);
 }
 
-static void stopped_process_receives_the_loss_signal(void **state)
+TEST(stopped_process_receives_the_loss_signal)
 {
     struct descendants d;
     int status;
-    (void)state;
     descendants_init(&d);
     pid_t pid = start("echo; exec sleep 1000");
     assert_int_equal(kill(pid, SIGSTOP), 0);
@@ -120,10 +112,9 @@ static void stopped_process_receives_the_loss_signal(void **state)
 }
 
 /* A blocked signal is also pending, but the process is still running. */
-static void process_that_blocks_a_signal_is_not_frozen(void **state)
+TEST(process_that_blocks_a_signal_is_not_frozen)
 {
     sigset_t set, old;
-    (void)state;
     (void)sigemptyset(&set);
     (void)sigaddset(&set, SIGUSR1);
     assert_int_equal(sigprocmask(SIG_BLOCK, &set, &old), 0);
@@ -141,11 +132,10 @@ static rlim_t set_descriptor_limit(rlim_t n)
     return limit.rlim_cur;
 }
 
-static void descendants_are_stopped_without_a_free_descriptor(void **state)
+TEST(descendants_are_stopped_without_a_free_descriptor)
 {
     struct descendants d;
     int status;
-    (void)state;
     descendants_init(&d);
     pid_t pid = start("echo; exec sleep 1000");
     int first_free = dup(STDOUT_FILENO);
@@ -159,11 +149,10 @@ static void descendants_are_stopped_without_a_free_descriptor(void **state)
     descendants_deinit(&d);
 }
 
-static void unreadable_proc_is_not_an_exit(void **state)
+TEST(unreadable_proc_is_not_an_exit)
 {
     struct descendants d;
     sigset_t set, old_set;
-    (void)state;
     pid_t earlier_child = start("echo; exec sleep 1000");
     descendants_init(&d);
     (void)sigemptyset(&set);
@@ -190,15 +179,4 @@ static int become_subreaper(void **state)
     return prctl(PR_SET_CHILD_SUBREAPER, 1);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(preexisting_children_are_not_descendants),
-        cmocka_unit_test(no_process_is_signalled_twice),
-        cmocka_unit_test(stopped_process_receives_the_loss_signal),
-        cmocka_unit_test(process_that_blocks_a_signal_is_not_frozen),
-        cmocka_unit_test(descendants_are_stopped_without_a_free_descriptor),
-        cmocka_unit_test(unreadable_proc_is_not_an_exit),
-    };
-    return cmocka_run_group_tests(tests, become_subreaper, NULL);
-}
+TEST_GROUP_FIXTURES(become_subreaper, NULL);

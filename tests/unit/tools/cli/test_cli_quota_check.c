@@ -1,11 +1,6 @@
 /* Tests when `holdfast status --check` reports a quota. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "tests/unit/support/test.h"
 #include "tools/cli/status/quota_check.h"
 
 /* Return the problems with a quota of 100 per user and 400 in total.  @user: NULL = hidden. */
@@ -42,43 +37,28 @@ static void assert_one(json_t *problems, const char *keyword)
     json_decref(problems);
 }
 
-static void test_a_user_is_reported_from_80_percent_of_the_quota(void **state)
+TEST(test_a_user_is_reported_from_80_percent_of_the_quota)
 {
-    (void)state;
     assert_none(problems_of((Hf__Counts){.files = 79}, LOCK_RESOURCE_FILES, "web1:7", 79));
     assert_one(problems_of((Hf__Counts){.files = 80}, LOCK_RESOURCE_FILES, "web1:7", 80), "web1:7");
 }
 
-static void test_a_total_is_reported_from_80_percent_even_without_names(void **state)
+TEST(test_a_total_is_reported_from_80_percent_even_without_names)
 {
-    (void)state;
     const Hf__Counts below = {.holds = 300, .waiters = 19}, at = {.holds = 300, .waiters = 20};
     assert_none(problems_of(below, LOCK_RESOURCE_HOLDS, "web1:7", 9));
     assert_one(problems_of(at, LOCK_RESOURCE_HOLDS, "web1:7", 9), "web1:7");
     assert_one(problems_of(at, LOCK_RESOURCE_HOLDS, NULL, 0), "holds");
 }
 
-static void test_expired_sessions_and_those_of_mounts_are_not_reported(void **state)
+TEST(test_expired_sessions_and_those_of_mounts_are_not_reported)
 {
-    (void)state;
     const Hf__Counts counts = {.sessions = 400, .lapsed = 300};
     assert_none(problems_of(counts, LOCK_RESOURCE_SESSIONS, "web1:system", 100));
     assert_one(problems_of(counts, LOCK_RESOURCE_SESSIONS, "web1:7", 100), "web1:7");
 }
 
-static void test_control_characters_in_a_name_are_escaped(void **state)
+TEST(test_control_characters_in_a_name_are_escaped)
 {
-    (void)state;
     assert_one(problems_of((Hf__Counts){0}, LOCK_RESOURCE_FILES, "\x1b[2J:7", 80), "\\x1b[2J:7");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_user_is_reported_from_80_percent_of_the_quota),
-        cmocka_unit_test(test_a_total_is_reported_from_80_percent_even_without_names),
-        cmocka_unit_test(test_expired_sessions_and_those_of_mounts_are_not_reported),
-        cmocka_unit_test(test_control_characters_in_a_name_are_escaped),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,6 @@
 /* Tests the path handling, exit codes and child process of `holdfast run`. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "tests/unit/support/test.h"
 #include "tools/cli/run/run.h"
 
 #include <errno.h>
@@ -17,7 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-static void signal_names_are_parsed(void **state)
+TEST(signal_names_are_parsed)
 {
     static const struct {
         const char *text;
@@ -28,13 +23,12 @@ static void signal_names_are_parsed(void **state)
         {"", -EINVAL},     {"SIG", -EINVAL},     {"term", -EINVAL},  {"TERM ", -EINVAL},
         {"-9", -EINVAL},   {"SIGSIG", -EINVAL},  {"99999", -EINVAL},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
         if (text_signal(cases[i].text) != cases[i].number)
             fail_msg("'%s': %d", cases[i].text, text_signal(cases[i].text));
 }
 
-static void names_are_joined(void **state)
+TEST(names_are_joined)
 {
     static const struct {
         const char *directory, *name, *joined;
@@ -45,7 +39,6 @@ static void names_are_joined(void **state)
         {"/locks", "", "/locks"},           {"/locks", "../a", NULL},
         {"/locks", "a/..", NULL},           {"/locks", "/a/../b", NULL},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char *joined = place_join(cases[i].directory, cases[i].name);
         if (cases[i].joined == NULL)
@@ -56,12 +49,11 @@ static void names_are_joined(void **state)
     }
 }
 
-static void paths_outside_a_mount_are_rejected(void **state)
+TEST(paths_outside_a_mount_are_rejected)
 {
     char directory[] = "/tmp/hf-unit-XXXXXX", loop[64], self[64];
     static const char *const names[] = {"/", "/etc", "/etc/passwd", "/no/such/directory/x",
                                         "x", "./x",  "../x",        "/etc/passwd/x"};
-    (void)state;
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         struct place p = {0};
         assert_int_equal(place_find(names[i], false, &p), EXIT_NOT_HOLDFAST);
@@ -81,7 +73,7 @@ static void paths_outside_a_mount_are_rejected(void **state)
     assert_int_equal(rmdir(directory), 0);
 }
 
-static void tree_locks_cover_their_descendants(void **state)
+TEST(tree_locks_cover_their_descendants)
 {
     static const struct {
         const char *tree, *lock;
@@ -99,14 +91,13 @@ static void tree_locks_cover_their_descendants(void **state)
         {"a/b/.holdfast", "a/.holdfast", false},
         {"a", "a/b", false},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
         if (lock_covers(bytes_str(cases[i].tree), bytes_str(cases[i].lock)) != cases[i].covers)
             fail_msg("%s, %s", cases[i].tree, cases[i].lock);
 }
 
 /* PostgreSQL finds the same names: tests/interop/case_postgresql.py. */
-static void tokens_become_postgresql_options(void **state)
+TEST(tokens_become_postgresql_options)
 {
     char job[] = "job", other[] = "Reports/night_2-é";
     const struct place places[] = {{.path = job}, {.path = other}};
@@ -120,7 +111,6 @@ static void tokens_become_postgresql_options(void **state)
         {"-c jit=off", 2,
          "-c jit=off -c holdfast.token_job=17 -c holdfast.token_$52eports$2fnight_2$2d$c3$a9=18"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         const struct cli_grant grant = {cases[i].n, {0, 1}, {17, 18}};
         char *options = pgoptions_new(cases[i].before, places, &grant);
@@ -129,9 +119,8 @@ static void tokens_become_postgresql_options(void **state)
     }
 }
 
-static void wait_statuses_map_to_exit_codes(void **state)
+TEST(wait_statuses_map_to_exit_codes)
 {
-    (void)state;
     assert_int_equal(child_exit_code(W_EXITCODE(0, 0)), 0);
     assert_int_equal(child_exit_code(W_EXITCODE(255, 0)), 255);
     assert_int_equal(child_exit_code(W_EXITCODE(0, SIGKILL)), 137);
@@ -192,9 +181,8 @@ static int run_shell(const char *script)
     return code;
 }
 
-static void exit_status_of_the_command_is_returned(void **state)
+TEST(exit_status_of_the_command_is_returned)
 {
-    (void)state;
     assert_int_equal(run_shell("exit 0"), 0);
     assert_int_equal(run_shell("exit 42"), 42);
     assert_int_equal(run_shell("kill -KILL $$"), 128 + SIGKILL);
@@ -203,7 +191,7 @@ static void exit_status_of_the_command_is_returned(void **state)
     assert_int_equal(waitpid(-1, NULL, WNOHANG), -1);
 }
 
-static void exec_failures_are_reported(void **state)
+TEST(exec_failures_are_reported)
 {
     static const struct {
         const char *name;
@@ -215,7 +203,6 @@ static void exec_failures_are_reported(void **state)
         {"/etc/passwd", 126, -EACCES},
         {"/", 126, -EACCES},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct rig rig;
         char *words[] = {(char *)(uintptr_t)cases[i].name, NULL};
@@ -238,13 +225,12 @@ static void receive_sigterm(void)
 }
 
 /* `holdfast run` handles a signal itself until the command has started. */
-static void signals_are_forwarded_once_the_command_runs(void **state)
+TEST(signals_are_forwarded_once_the_command_runs)
 {
     struct rig rig;
     char *words[] = {"sh", "-c", "trap 'exit 9' TERM; echo; while :; do sleep 0.01; done", NULL};
     int fds[2], out = dup(STDOUT_FILENO);
     char c;
-    (void)state;
     rig_init(&rig);
     receive_sigterm();
     while (rig.n_signals == 0)
@@ -263,7 +249,7 @@ static void signals_are_forwarded_once_the_command_runs(void **state)
 }
 
 /* The signal reaches the command, its child and an orphaned grandchild. */
-static void all_descendants_are_signalled(void **state)
+TEST(all_descendants_are_signalled)
 {
     struct rig rig;
     char *words[] = {"sh", "-c",
@@ -272,7 +258,6 @@ static void all_descendants_are_signalled(void **state)
                      NULL};
     int fds[2], out = dup(STDOUT_FILENO);
     char text[32] = "";
-    (void)state;
     rig_init(&rig);
     assert_int_equal(pipe(fds), 0);
     assert_int_equal(dup2(fds[1], STDOUT_FILENO), STDOUT_FILENO);
@@ -287,21 +272,4 @@ static void all_descendants_are_signalled(void **state)
     (void)close(fds[0]);
     (void)close(fds[1]);
     (void)close(out);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(signal_names_are_parsed),
-        cmocka_unit_test(names_are_joined),
-        cmocka_unit_test(paths_outside_a_mount_are_rejected),
-        cmocka_unit_test(tree_locks_cover_their_descendants),
-        cmocka_unit_test(tokens_become_postgresql_options),
-        cmocka_unit_test(wait_statuses_map_to_exit_codes),
-        cmocka_unit_test(exit_status_of_the_command_is_returned),
-        cmocka_unit_test(exec_failures_are_reported),
-        cmocka_unit_test(signals_are_forwarded_once_the_command_runs),
-        cmocka_unit_test(all_descendants_are_signalled),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

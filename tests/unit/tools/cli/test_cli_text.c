@@ -1,18 +1,13 @@
 /* Tests the CLI's parsing of durations and numbers, and its escaping of untrusted text. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "tests/unit/support/test.h"
 #include "tools/cli/core/cli.h"
 #include "tools/cli/term/text_width.h"
 
 #include <errno.h>
 #include <stdio.h>
 
-static void durations_are_parsed(void **state)
+TEST(durations_are_parsed)
 {
     static const struct {
         const char *text;
@@ -42,7 +37,6 @@ static void durations_are_parsed(void **state)
         {"18446744073709551615ms", -EINVAL, 0},
         {"99999999999999999999999999s", -EINVAL, 0},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         uint64_t ms = 0;
         int rc = text_duration(cases[i].text, &ms);
@@ -51,10 +45,9 @@ static void durations_are_parsed(void **state)
     }
 }
 
-static void durations_are_formatted(void **state)
+TEST(durations_are_formatted)
 {
     char out[32];
-    (void)state;
     assert_string_equal(text_of_duration(0, out), "0ms");
     assert_string_equal(text_of_duration(999, out), "999ms");
     assert_string_equal(text_of_duration(2500, out), "2.5s");
@@ -66,10 +59,9 @@ static void durations_are_formatted(void **state)
     assert_string_equal(text_of_wall(UINT64_C(1795501201123), out), "2026-11-24T06:20:01Z");
 }
 
-static void numbers_must_be_integers_in_range(void **state)
+TEST(numbers_must_be_integers_in_range)
 {
     uint64_t value = 7;
-    (void)state;
     assert_int_equal(text_number("18446744073709551615", &value), 0);
     assert_true(value == UINT64_MAX);
     assert_int_equal(text_number("18446744073709551616", &value), -EINVAL);
@@ -80,7 +72,7 @@ static void numbers_must_be_integers_in_range(void **state)
 }
 
 /* A lock name can contain any bytes, which the terminal must not interpret. */
-static void unsafe_bytes_are_escaped(void **state)
+TEST(unsafe_bytes_are_escaped)
 {
     static const struct {
         const char *in, *out;
@@ -100,7 +92,6 @@ static void unsafe_bytes_are_escaped(void **state)
         {"a\xe2\x80\xaetxt.b", "a\\xe2\\x80\\xaetxt.b"}, /* Bidirectional override. */
         {"\xf0\x9f\x94\x92", "\xf0\x9f\x94\x92"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct buf out = BUF_INIT;
         text_add(&out, bytes_str(cases[i].in));
@@ -126,9 +117,8 @@ assert_cell(const char *value, size_t width, enum text_width_cut cut, const char
     buf_deinit(&out);
 }
 
-static void cells_have_the_requested_width(void **state)
+TEST(cells_have_the_requested_width)
 {
-    (void)state;
     assert_cell("job", 5, TEXT_CUT_END, "job  ");
     assert_cell("deploy/web", 6, TEXT_CUT_END, "deplo…");
     assert_cell("deploy/web", 6, TEXT_CUT_BEGINNING, "…y/web");
@@ -142,9 +132,8 @@ static void cells_have_the_requested_width(void **state)
 }
 
 /* Cells contain neither terminal commands nor characters that disguise a name. */
-static void cells_contain_no_control_characters(void **state)
+TEST(cells_contain_no_control_characters)
 {
-    (void)state;
     assert_cell("a\x1b[2Jb", 10, TEXT_CUT_END, "a\\x1b[2Jb ");
     assert_cell("\xc2\x9b", 8, TEXT_CUT_END, "\\xc2\\x9b"); /* CSI in one character. */
     assert_cell("a\xe2\x80\xae"
@@ -173,27 +162,12 @@ static void assert_table(size_t width, const char *expected)
     table_deinit(&t);
 }
 
-static void tables_fit_the_width(void **state)
+TEST(tables_fit_the_width)
 {
-    (void)state;
     assert_table(40, "PATH          KIND   N   NOTE\njobs/nightly  flock  12  a\\x1b long note\n");
     assert_table(29, "PATH      KIND   N   NOTE\n…nightly  flock  12  a\\x1b l…\n");
     assert_table(24, "PATH       N   NOTE\n…/nightly  12  a\\x1b lo…\n");
     assert_table(16, "PATH          N\njobs/nightly  12\n");
     assert_table(8, "PATH  N\n…tly  12\n");
     assert_table(1, "…  N\n…  12\n");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(durations_are_parsed),
-        cmocka_unit_test(durations_are_formatted),
-        cmocka_unit_test(numbers_must_be_integers_in_range),
-        cmocka_unit_test(unsafe_bytes_are_escaped),
-        cmocka_unit_test(cells_have_the_requested_width),
-        cmocka_unit_test(cells_contain_no_control_characters),
-        cmocka_unit_test(tables_fit_the_width),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

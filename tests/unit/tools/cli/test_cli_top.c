@@ -1,13 +1,8 @@
 /* Tests the model, rendering and key handling of `holdfast top`. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
+#include "tests/unit/support/test.h"
 #include "tools/cli/term/keys.h"
 #include "tools/cli/term/text_width.h"
 #include "tools/cli/top/model.h"
@@ -21,7 +16,7 @@
 
 /* ---- Keys ------------------------------------------------------------------------------- */
 
-static void key_presses_are_decoded(void **state)
+TEST(key_presses_are_decoded)
 {
     static const struct {
         const char *bytes;
@@ -36,7 +31,6 @@ static void key_presses_are_decoded(void **state)
         {"\x1b[", 0, KEY_OTHER},     {"\x1bO", 0, KEY_OTHER},        {"\xe9\x83", 0, KEY_OTHER},
         {"\xe9x", 1, KEY_OTHER},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
         struct key key;
         size_t n = key_read((const uint8_t *)table[i].bytes, strlen(table[i].bytes), &key);
@@ -100,10 +94,9 @@ static void assert_board(struct top_model *b, const char *wanted)
     buf_deinit(&out);
 }
 
-static void events_update_the_model(void **state)
+TEST(events_update_the_model)
 {
     struct top_model b;
-    (void)state;
     top_model_init(&b, bytes_str(""));
     happen(&b, LOCK_EFFECT_GRANTED, "job", "a", 1);
     wait_for(&b, LOCK_EFFECT_QUEUED, "job", "b", 0);
@@ -130,10 +123,9 @@ static void events_update_the_model(void **state)
     top_model_deinit(&b);
 }
 
-static void removed_files_are_not_shown(void **state)
+TEST(removed_files_are_not_shown)
 {
     struct top_model b;
-    (void)state;
     top_model_init(&b, bytes_str(""));
     happen(&b, LOCK_EFFECT_GRANTED, "job", "a", 1);
     Hf__Event moved = event(LOCK_EFFECT_RENAMED, "job", "a", 1);
@@ -144,10 +136,9 @@ static void removed_files_are_not_shown(void **state)
     top_model_deinit(&b);
 }
 
-static void a_rename_with_waiters_needs_a_query(void **state)
+TEST(a_rename_with_waiters_needs_a_query)
 {
     struct top_model b;
-    (void)state;
     top_model_init(&b, bytes_str(""));
     happen(&b, LOCK_EFFECT_GRANTED, "job", "a", 1);
     wait_for(&b, LOCK_EFFECT_QUEUED, "job", "b", 0);
@@ -160,10 +151,9 @@ static void a_rename_with_waiters_needs_a_query(void **state)
     top_model_deinit(&b);
 }
 
-static void only_the_prefix_is_shown(void **state)
+TEST(only_the_prefix_is_shown)
 {
     struct top_model b;
-    (void)state;
     top_model_init(&b, bytes_str("team/"));
     happen(&b, LOCK_EFFECT_GRANTED, "team/a", "x", 1);
     Hf__Event moved = event(LOCK_EFFECT_RENAMED, "team/a", "x", 1);
@@ -199,10 +189,9 @@ static void list_lock(struct top_model *b, const char *path, const char *owner, 
 }
 
 /* Events that arrive while a list request is in flight are applied again on top of the list. */
-static void stale_list_does_not_undo_events(void **state)
+TEST(stale_list_does_not_undo_events)
 {
     struct top_model b;
-    (void)state;
     top_model_init(&b, bytes_str(""));
     Hf__Event ended = event(LOCK_EFFECT_ENDED, "job", "a", 1);
     Hf__Event granted = event(LOCK_EFFECT_GRANTED, "job", "b", 2);
@@ -226,10 +215,9 @@ static void stale_list_does_not_undo_events(void **state)
 }
 
 /* A lock is removed if neither the list nor a later event mentions it. */
-static void list_after_a_gap_removes_missing_locks(void **state)
+TEST(list_after_a_gap_removes_missing_locks)
 {
     struct top_model b;
-    (void)state;
     top_model_init(&b, bytes_str(""));
     list_lock(&b, "kept", "a", 1);
     list_lock(&b, "gone", "b", 2);
@@ -241,10 +229,9 @@ static void list_after_a_gap_removes_missing_locks(void **state)
     top_model_deinit(&b);
 }
 
-static void ambiguous_events_trigger_a_query(void **state)
+TEST(ambiguous_events_trigger_a_query)
 {
     struct top_model b;
-    (void)state;
     top_model_init(&b, bytes_str(""));
     happen(&b, LOCK_EFFECT_GRANTED, "file", "a", 1);
     assert_true(TAILQ_EMPTY(&b.stale));
@@ -259,10 +246,9 @@ static void ambiguous_events_trigger_a_query(void **state)
 }
 
 /* Events carry no notes, so notes are queried unless the holders change too quickly. */
-static void notes_of_visible_locks_are_queried(void **state)
+TEST(notes_of_visible_locks_are_queried)
 {
     struct top_model b;
-    (void)state;
     top_model_init(&b, bytes_str(""));
     happen(&b, LOCK_EFFECT_GRANTED, "job", "a", 1);
     struct top_lock *l = b.by_name[0];
@@ -364,7 +350,7 @@ static void fill(struct screen *s)
     wait_for(&s->board, LOCK_EFFECT_QUEUED, "quiet", "dora", 0);
 }
 
-static void screen_is_rendered(void **state)
+TEST(screen_is_rendered, set_up, tear_down)
 {
     struct screen *s = *state;
     fill(s);
@@ -392,7 +378,7 @@ static void screen_is_rendered(void **state)
 }
 
 /* The column appears with the first visible note, if the screen is wide enough. */
-static void notes_get_a_column(void **state)
+TEST(notes_get_a_column, set_up, tear_down)
 {
     struct screen *s = *state;
     list_noted(&s->board, "job", "ann", 1, "a\x1b[2J\xe9\x83\xa8");
@@ -418,7 +404,7 @@ static void notes_get_a_column(void **state)
 }
 
 /* The screen is empty while the list is incomplete, and when there are no locks. */
-static void empty_screen_is_rendered(void **state)
+TEST(empty_screen_is_rendered, set_up, tear_down)
 {
     struct screen *s = *state;
     s->news.reading = true;
@@ -442,7 +428,7 @@ static void empty_screen_is_rendered(void **state)
                   });
 }
 
-static void search_filters_the_locks(void **state)
+TEST(search_filters_the_locks, set_up, tear_down)
 {
     struct screen *s = *state;
     fill(s);
@@ -463,7 +449,7 @@ static void search_filters_the_locks(void **state)
     assert_int_equal(type(s, "q"), TOP_QUIT);
 }
 
-static void navigation_keys_move_through_the_list(void **state)
+TEST(navigation_keys_move_through_the_list, set_up, tear_down)
 {
     struct screen *s = *state;
     char name[16], line[512];
@@ -489,7 +475,7 @@ static void navigation_keys_move_through_the_list(void **state)
 }
 
 /* The cluster lists only some of the waiters, so events alone cannot maintain the count. */
-static void truncated_list_shows_the_total_count(void **state)
+TEST(truncated_list_shows_the_total_count, set_up, tear_down)
 {
     struct screen *s = *state;
     Hf__Node node = HF__NODE__INIT;
@@ -517,7 +503,7 @@ static void truncated_list_shows_the_total_count(void **state)
 }
 
 /* The lists are not abbreviated if only one lock is shown. */
-static void long_holder_and_waiter_lists_are_abbreviated(void **state)
+TEST(long_holder_and_waiter_lists_are_abbreviated, set_up, tear_down)
 {
     struct screen *s = *state;
     happen(&s->board, LOCK_EFFECT_GRANTED, "a", "x", 1);
@@ -539,28 +525,4 @@ static void long_holder_and_waiter_lists_are_abbreviated(void **state)
     top_view_draw(&s->view, &s->board, &s->news, 80, 13, s->lines);
     read_line(&s->lines[11], 80, line);
     assert_string_equal(line, "a                              waits     5s              i");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(key_presses_are_decoded),
-        cmocka_unit_test(events_update_the_model),
-        cmocka_unit_test(removed_files_are_not_shown),
-        cmocka_unit_test(a_rename_with_waiters_needs_a_query),
-        cmocka_unit_test(only_the_prefix_is_shown),
-        cmocka_unit_test(stale_list_does_not_undo_events),
-        cmocka_unit_test(list_after_a_gap_removes_missing_locks),
-        cmocka_unit_test(ambiguous_events_trigger_a_query),
-        cmocka_unit_test(notes_of_visible_locks_are_queried),
-        cmocka_unit_test_setup_teardown(screen_is_rendered, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(notes_get_a_column, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(empty_screen_is_rendered, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(search_filters_the_locks, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(navigation_keys_move_through_the_list, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(long_holder_and_waiter_lists_are_abbreviated, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(truncated_list_shows_the_total_count, set_up, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

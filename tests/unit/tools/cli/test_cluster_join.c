@@ -1,11 +1,5 @@
 /* Tests joining a cluster: the join token, the inviting host's admission rules, and the exchange
  * with a host that has no certificate yet. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include <errno.h>
 #include <stdio.h>
@@ -15,6 +9,7 @@
 #include <unistd.h>
 
 #include "raftstore/base/clock.h"
+#include "tests/unit/support/test.h"
 #include "tools/cli/setup/cert/ca.h"
 #include "tools/cli/setup/join/admission.h"
 
@@ -37,9 +32,8 @@ static struct join_token a_word(void)
     return word;
 }
 
-static void join_token_round_trips(void **state)
+TEST(join_token_round_trips)
 {
-    (void)state;
     struct join_token word = a_word(), read;
     char text[JOIN_TOKEN_BYTES], other[JOIN_TOKEN_BYTES];
     assert_null(join_token_parse(join_token_format(&word, text), &read));
@@ -67,9 +61,8 @@ static void join_token_round_trips(void **state)
     assert_string_equal(read.address.host, "fd00::1");
 }
 
-static void typos_in_a_join_token_are_detected(void **state)
+TEST(typos_in_a_join_token_are_detected)
 {
-    (void)state;
     static const char symbols[] = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
     struct join_token word = a_word(), read;
     char text[JOIN_TOKEN_BYTES], wrong[JOIN_TOKEN_BYTES + 1];
@@ -238,9 +231,8 @@ static char *new_authority(const char *name)
     return dir;
 }
 
-static void join_token_admits_only_the_intended_hosts(void **state)
+TEST(join_token_admits_only_the_intended_hosts)
 {
-    (void)state;
     char *dir = new_authority("rules");
     json_t *all = json_pack("[{s:i, s:s, s:s}]", "id", 4, "raft", "a:7000", "client", "a:7100");
     struct machine b = {dir, "b", all, 0}, c = {dir, "c", all, 0}, d = {dir, "d", all, 0},
@@ -285,9 +277,8 @@ static json_t *rival_row(const char *name, int node_id)
                      node_id);
 }
 
-static void a_join_succeeds_only_if_the_cluster_records_it(void **state)
+TEST(a_join_succeeds_only_if_the_cluster_records_it)
 {
-    (void)state;
     char *dir = new_authority("registry");
     json_t *all = json_pack("[{s:i}]", "id", 1);
     struct machine b = {dir, "b", all, 0}, c = {dir, "c", all, 0};
@@ -309,9 +300,8 @@ static void a_join_succeeds_only_if_the_cluster_records_it(void **state)
     free(dir);
 }
 
-static void a_join_does_not_extend_a_short_lived_certificate(void **state)
+TEST(a_join_does_not_extend_a_short_lived_certificate)
 {
-    (void)state;
     char *dir = new_authority("brief"), *key = xasprintf("%s/guest.key", base), *message = NULL;
     struct machine guest = {dir, "guest", json_array(), 0};
     struct identity identity = {.kind = IDENTITY_MOUNT, .name = "guest"};
@@ -327,9 +317,8 @@ static void a_join_does_not_extend_a_short_lived_certificate(void **state)
     free(dir);
 }
 
-static void malformed_join_request_is_rejected(void **state)
+TEST(malformed_join_request_is_rejected)
 {
-    (void)state;
     static const char *const texts[] = {
         "",
         "{",
@@ -413,9 +402,8 @@ static char *issue(const char *dir, const char *uri)
     return out;
 }
 
-static void only_a_node_of_the_expected_ca_is_trusted(void **state)
+TEST(only_a_node_of_the_expected_ca_is_trusted)
 {
-    (void)state;
     uint8_t fingerprint[FINGERPRINT_BYTES];
     char *one = new_authority("one"), *other = new_authority("other"), *sentence = NULL;
     char *one_crt = xasprintf("%s/ca.crt", one), *other_crt = xasprintf("%s/ca.crt", other);
@@ -452,16 +440,4 @@ static int remove_base(void **state)
     return rv;
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(join_token_round_trips),
-        cmocka_unit_test(typos_in_a_join_token_are_detected),
-        cmocka_unit_test(join_token_admits_only_the_intended_hosts),
-        cmocka_unit_test(a_join_succeeds_only_if_the_cluster_records_it),
-        cmocka_unit_test(a_join_does_not_extend_a_short_lived_certificate),
-        cmocka_unit_test(malformed_join_request_is_rejected),
-        cmocka_unit_test(only_a_node_of_the_expected_ca_is_trusted),
-    };
-    return cmocka_run_group_tests(tests, make_base, remove_base);
-}
+TEST_GROUP_FIXTURES(make_base, remove_base);

@@ -1,11 +1,7 @@
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
 
 #include "tests/unit/tools/gateway/made_tokens.h"
+#include "tests/unit/support/test.h"
 
 #include <stdlib.h>
 #include <sys/wait.h>

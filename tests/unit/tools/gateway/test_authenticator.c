@@ -1,11 +1,6 @@
 /* Tests tools/gateway/token/authenticator.c as a whole, on a loop, with keys and a policy in files. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "tests/unit/support/test.h"
 #include "tests/unit/tools/gateway/made_tokens.h"
 #include "tools/gateway/token/authenticator.h"
 #include "tools/gateway/token/jwks_fetch.h"
@@ -151,13 +146,12 @@ static void check_refused(struct rig *rig, const char *name, unsigned status, co
     assert_null(strchr(r.challenge, '\n'));
 }
 
-static void test_only_valid_tokens_authenticate(void **state)
+TEST(test_only_valid_tokens_authenticate)
 {
     static const char *const no_token[] = {NULL, "", "Basic YTpi", "Bearer", "bearer", "Bearer: x"};
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
     struct authenticator_refusal r;
-    (void)state;
     rig_prepare(&rig);
     rig_open(&rig);
     assert_true(authenticator_is_ready(rig.guard));
@@ -202,12 +196,11 @@ static void test_only_valid_tokens_authenticate(void **state)
 }
 
 /* A throttled address is rejected even with a valid token, unless that token is cached. */
-static void test_repeated_failures_throttle_the_address(void **state)
+TEST(test_repeated_failures_throttle_the_address)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
     struct authenticator_refusal r;
-    (void)state;
     rig_prepare(&rig);
     rig.config.failed = (struct rate_limit){.number = 1, .period_ns = 10 * NS_PER_S, .burst = 2};
     rig_open(&rig);
@@ -244,7 +237,7 @@ static void test_repeated_failures_throttle_the_address(void **state)
 }
 
 /* Credentials are checked before the request body arrives. */
-static void test_early_check_of_request_headers(void **state)
+TEST(test_early_check_of_request_headers)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
@@ -254,7 +247,6 @@ static void test_early_check_of_request_headers(void **state)
         const char *name;
         int result;
     } looks[] = {{"rs256", 0}, {"thief", 1}, {"kid_unknown", -EAGAIN}, {"exp_over", 1}};
-    (void)state;
     rig_prepare(&rig);
     rig_open(&rig);
     for (size_t i = 0; i < sizeof looks / sizeof looks[0]; i++) {
@@ -274,12 +266,11 @@ static void test_early_check_of_request_headers(void **state)
 }
 
 /* RFC 9068: access tokens only, by their type. */
-static void test_strict_mode_accepts_only_access_tokens(void **state)
+TEST(test_strict_mode_accepts_only_access_tokens)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
     struct authenticator_refusal r;
-    (void)state;
     rig_prepare(&rig);
     rig_open(&rig);
     assert_int_equal(enter(&rig, "typ_jwt", &caller, &r), 0);
@@ -297,12 +288,11 @@ static void test_strict_mode_accepts_only_access_tokens(void **state)
     rig_close(&rig);
 }
 
-static void test_key_rotation_takes_effect(void **state)
+TEST(test_key_rotation_takes_effect)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
     struct authenticator_refusal r;
-    (void)state;
     rig_prepare(&rig);
     rig_open(&rig);
     /* An unknown key triggers a fetch, and the request waits for the new key set. */
@@ -334,7 +324,7 @@ static void test_key_rotation_takes_effect(void **state)
 }
 
 /* Without keys no token can be verified.  That is a server error, not an invalid token. */
-static void test_not_ready_without_keys(void **state)
+TEST(test_not_ready_without_keys)
 {
     static const struct {
         const char *keys;
@@ -345,7 +335,6 @@ static void test_not_ready_without_keys(void **state)
     };
     struct authenticator_caller *caller = NULL;
     struct authenticator_refusal r;
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct rig rig = {0};
         struct buf why = BUF_INIT;
@@ -406,13 +395,12 @@ static void on_policy(void *arg, const char *why)
     n_reloads++;
 }
 
-static void test_policy_is_enforced_and_reloaded(void **state)
+TEST(test_policy_is_enforced_and_reloaded)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
     struct authenticator_caller *none = NULL;
     struct authenticator_refusal r;
-    (void)state;
     rig_prepare(&rig);
     rig.config.on_policy = on_policy;
     rig_open(&rig);
@@ -446,13 +434,12 @@ static void test_policy_is_enforced_and_reloaded(void **state)
     rig_close(&rig);
 }
 
-static void test_subjects_and_owners_are_rate_limited(void **state)
+TEST(test_subjects_and_owners_are_rate_limited)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
     struct authenticator_refusal r = {0};
     struct rate_state s = {0};
-    (void)state;
     rig_prepare(&rig);
     rig.config.subject = (struct rate_limit){.number = 1, .period_ns = NS_PER_S, .burst = 3};
     rig.config.owner = (struct rate_limit){.number = 1, .period_ns = 10 * NS_PER_S, .burst = 1};
@@ -490,13 +477,12 @@ static void test_subjects_and_owners_are_rate_limited(void **state)
     rig_close(&rig);
 }
 
-static void test_callers_are_anonymous_without_a_key_set(void **state)
+TEST(test_callers_are_anonymous_without_a_key_set)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
     struct authenticator_refusal r = {0};
     struct rate_state s = {0};
-    (void)state;
     rig_prepare(&rig);
     rig.config.jwks = NULL;
     rig.config.policy = NULL;
@@ -559,13 +545,12 @@ static void reload_all(struct rig *rig)
 #define PASSWORD "3b0a8f52c1d94e6f8b7a"
 
 /* Clients without bearer token support send a password, or a token as the password. */
-static void test_basic_authentication_accepts_passwords_and_tokens(void **state)
+TEST(test_basic_authentication_accepts_passwords_and_tokens)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
     struct authenticator_refusal r;
     char passwords[80];
-    (void)state;
     rig_prepare(&rig);
     (void)snprintf(passwords, sizeof passwords, "%s-passwords", rig.policy);
     write_file(passwords, "fleet:" PASSWORD "\n");
@@ -693,12 +678,11 @@ static void open_with_hashes(struct rig *rig, char path[80])
     rig_open(rig);
 }
 
-static void test_hashed_logins_are_cached_and_failures_throttled(void **state)
+TEST(test_hashed_logins_are_cached_and_failures_throttled)
 {
     struct rig rig = {0};
     struct login a, b;
     char path[80];
-    (void)state;
     rig_prepare(&rig);
     rig.config.failed = (struct rate_limit){.number = 1, .period_ns = 10 * NS_PER_S, .burst = 3};
     open_with_hashes(&rig, path);
@@ -731,7 +715,7 @@ static void test_hashed_logins_are_cached_and_failures_throttled(void **state)
     unlink(path);
 }
 
-static void test_failed_logins_starve_no_other_client(void **state)
+TEST(test_failed_logins_starve_no_other_client)
 {
     static struct login wrong[PASSWORD_QUEUE_PEER_JOBS_MAX + 1],
         right[2 * PASSWORD_QUEUE_PEER_JOBS_MAX];
@@ -739,7 +723,6 @@ static void test_failed_logins_starve_no_other_client(void **state)
     struct rig rig = {0};
     struct login plaintext;
     char path[80], text[32];
-    (void)state;
     rig_prepare(&rig);
     open_with_hashes(&rig, path);
     for (size_t i = 0; i <= n_wrong; i++) {
@@ -758,11 +741,10 @@ static void test_failed_logins_starve_no_other_client(void **state)
     unlink(path);
 }
 
-static void test_invalid_configuration_fails_at_startup(void **state)
+TEST(test_invalid_configuration_fails_at_startup)
 {
     struct rig rig = {0};
     char *sentence = NULL;
-    (void)state;
     rig_prepare(&rig);
     write_file(rig.policy, "{}");
     assert_int_equal(authenticator_open(&rig.loop, &rig.config, &rig.guard, &sentence), -EINVAL);
@@ -788,22 +770,4 @@ static int load(void **state)
     return made_tokens_load(state);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_only_valid_tokens_authenticate),
-        cmocka_unit_test(test_repeated_failures_throttle_the_address),
-        cmocka_unit_test(test_early_check_of_request_headers),
-        cmocka_unit_test(test_strict_mode_accepts_only_access_tokens),
-        cmocka_unit_test(test_key_rotation_takes_effect),
-        cmocka_unit_test(test_not_ready_without_keys),
-        cmocka_unit_test(test_policy_is_enforced_and_reloaded),
-        cmocka_unit_test(test_subjects_and_owners_are_rate_limited),
-        cmocka_unit_test(test_callers_are_anonymous_without_a_key_set),
-        cmocka_unit_test(test_invalid_configuration_fails_at_startup),
-        cmocka_unit_test(test_basic_authentication_accepts_passwords_and_tokens),
-        cmocka_unit_test(test_hashed_logins_are_cached_and_failures_throttled),
-        cmocka_unit_test(test_failed_logins_starve_no_other_client),
-    };
-    return cmocka_run_group_tests(tests, load, made_tokens_free);
-}
+TEST_GROUP_FIXTURES(load, made_tokens_free);

@@ -1,13 +1,8 @@
 /* Tests the authenticator with a copy of the cluster's users (tools/gateway/token/cluster_users.h).
  * The tests take the place of the reads. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "raftstore/auth/login.h"
+#include "tests/unit/support/test.h"
 #include "tools/gateway/token/authenticator.h"
 
 #include <crypt.h>
@@ -149,9 +144,8 @@ static bool permits(const struct login *l, enum policy_verb verb, const char *pa
     return authenticator_permits(rig.guard, l->caller, verb, bytes_str(path));
 }
 
-static void test_only_a_read_that_began_later_rejects_a_login(void **state)
+TEST(test_only_a_read_that_began_later_rejects_a_login, NULL, close_rig)
 {
-    (void)state;
     open_rig("");
     cluster_users_replace(&rig.users, json_object());
     cluster_users_begin_read(&rig.users);
@@ -166,9 +160,8 @@ static void test_only_a_read_that_began_later_rejects_a_login(void **state)
     assert_int_equal(wrong->status, 401);
 }
 
-static void test_failed_read_gives_503_and_spares_known_logins(void **state)
+TEST(test_failed_read_gives_503_and_spares_known_logins, NULL, close_rig)
 {
-    (void)state;
     open_rig("");
     set_user("pay");
     struct login *first = log_in("new:" RIGHT);
@@ -182,9 +175,8 @@ static void test_failed_read_gives_503_and_spares_known_logins(void **state)
     assert_false(cluster_users_need_read(&rig.users));
 }
 
-static void test_logins_beyond_the_limit_of_waiters_get_503(void **state)
+TEST(test_logins_beyond_the_limit_of_waiters_get_503, NULL, close_rig)
 {
-    (void)state;
     open_rig("");
     set_user("pay");
     for (int round = 0; round < 2; round++) {
@@ -196,9 +188,8 @@ static void test_logins_beyond_the_limit_of_waiters_get_503(void **state)
     }
 }
 
-static void test_wrong_passwords_lock_out_no_cluster_user(void **state)
+TEST(test_wrong_passwords_lock_out_no_cluster_user, NULL, close_rig)
 {
-    (void)state;
     open_rig("");
     cluster_users_replace(&rig.users, json_object());
     for (int i = 0; i < 3; i++) {
@@ -213,9 +204,8 @@ static void test_wrong_passwords_lock_out_no_cluster_user(void **state)
     assert_int_equal(log_in("pay:" RIGHT)->status, 200);
 }
 
-static void test_policy_narrows_but_never_widens_the_paths(void **state)
+TEST(test_policy_narrows_but_never_widens_the_paths, NULL, close_rig)
 {
-    (void)state;
     open_rig("");
     set_user("pay");
     struct login *l = log_in("pay:" RIGHT);
@@ -232,10 +222,9 @@ static void test_policy_narrows_but_never_widens_the_paths(void **state)
     assert_false(permits(l, POLICY_READ, "web/a"));
 }
 
-static void test_paths_match_in_either_unicode_form(void **state)
+TEST(test_paths_match_in_either_unicode_form, NULL, close_rig)
 {
     static const char *const forms[] = {"caf\xC3\xA9", "cafe\xCC\x81"};
-    (void)state;
     open_rig("");
     for (int i = 0; i < 4; i++) {
         set_user(forms[i / 2]);
@@ -245,17 +234,15 @@ static void test_paths_match_in_either_unicode_form(void **state)
     }
 }
 
-static void test_plaintext_local_password_comes_first(void **state)
+TEST(test_plaintext_local_password_comes_first, NULL, close_rig)
 {
-    (void)state;
     open_rig("pay:" RIGHT "\n");
     set_user("pay");
     assert_true(permits(log_in("pay:" RIGHT), POLICY_BREAK, "web/a"));
 }
 
-static void test_hashed_local_password_comes_first_and_needs_no_read(void **state)
+TEST(test_hashed_local_password_comes_first_and_needs_no_read, NULL, close_rig)
 {
-    (void)state;
     open_rig_with_hash(RIGHT);
     set_user("pay");
     struct login *l = log_in("pay:" RIGHT);
@@ -264,9 +251,8 @@ static void test_hashed_local_password_comes_first_and_needs_no_read(void **stat
     assert_true(permits(l, POLICY_BREAK, "web/a"));
 }
 
-static void test_known_login_is_verified_against_a_local_hash_once(void **state)
+TEST(test_known_login_is_verified_against_a_local_hash_once, NULL, close_rig)
 {
-    (void)state;
     open_rig_with_hash("the-previous-local-password");
     set_user("pay");
     struct login *l = log_in("pay:" RIGHT);
@@ -276,9 +262,8 @@ static void test_known_login_is_verified_against_a_local_hash_once(void **state)
     assert_int_equal(log_in("pay:" RIGHT)->status, 200);
 }
 
-static void test_unknown_login_waits_for_the_hash_and_then_for_a_read(void **state)
+TEST(test_unknown_login_waits_for_the_hash_and_then_for_a_read, NULL, close_rig)
 {
-    (void)state;
     open_rig_with_hash("the-previous-local-password");
     struct login *right = log_in("pay:" RIGHT);
     finish_hashes();
@@ -293,23 +278,4 @@ static void test_unknown_login_waits_for_the_hash_and_then_for_a_read(void **sta
         assert_true(wrong->status == 401 || wrong->status == 429);
     }
     assert_int_equal(log_in("pay:" RIGHT)->status, 200); /* The throttle refuses only the hash. */
-}
-
-#define TEST(name) cmocka_unit_test_teardown(name, close_rig)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_only_a_read_that_began_later_rejects_a_login),
-        TEST(test_failed_read_gives_503_and_spares_known_logins),
-        TEST(test_logins_beyond_the_limit_of_waiters_get_503),
-        TEST(test_wrong_passwords_lock_out_no_cluster_user),
-        TEST(test_policy_narrows_but_never_widens_the_paths),
-        TEST(test_paths_match_in_either_unicode_form),
-        TEST(test_plaintext_local_password_comes_first),
-        TEST(test_hashed_local_password_comes_first_and_needs_no_read),
-        TEST(test_known_login_is_verified_against_a_local_hash_once),
-        TEST(test_unknown_login_waits_for_the_hash_and_then_for_a_read),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,9 @@
 /* Tests the gateway's parsers for FleetLock and Terraform request bodies, and FleetLock slots. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "raftstore/base/json_size.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/base/random.h"
+#include "tests/unit/support/test.h"
 #include "tools/gateway/codec/json_write.h"
 #include "tools/gateway/codec/owner_id.h"
 #include "tools/gateway/compat/fleetlock_body.h"
@@ -33,7 +28,7 @@ static struct bytes all(const struct buf *b)
 
 /* ---- FleetLock --------------------------------------------------------------------------- */
 
-static void test_fleetlock_bodies_are_parsed(void **state)
+TEST(test_fleetlock_bodies_are_parsed)
 {
     static const struct {
         const char *body, *wrong;
@@ -56,7 +51,6 @@ static void test_fleetlock_bodies_are_parsed(void **state)
         {"{\"client_params\":{\"id\":\"x\",\"group\":\"a b\"}}", "client_params.group"},
         {"{\"client_params\":{\"id\":\"x\",\"id\":\"y\",\"group\":\"a\"}}", "JSON"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct buf body = text(cases[i].body);
         struct fleetlock_body b = {0};
@@ -74,13 +68,12 @@ static void test_fleetlock_bodies_are_parsed(void **state)
     }
 }
 
-static void test_fleetlock_slots_are_set_per_group(void **state)
+TEST(test_fleetlock_slots_are_set_per_group)
 {
     static const char *const wrong[] = {"",   "0",  "-1",  "x",     "65536",
                                         "a=", "=2", "a=0", "a/b=2", "a=b=2"};
     struct fleetlock_slot_table slots = {0};
     char many[FLEETLOCK_GROUPS_MAX + 1][8];
-    (void)state;
     assert_int_equal(fleetlock_slots_of(&slots, bytes_str("default")), 1);
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
         if (fleetlock_slots_add(&slots, wrong[i]) == NULL)
@@ -121,7 +114,7 @@ static void assert_member(const json_t *root, const char *name, const char *valu
     assert_string_equal(json_string_value(json_object_get(root, name)), value);
 }
 
-static void test_terraform_lock_info_is_parsed(void **state)
+TEST(test_terraform_lock_info_is_parsed)
 {
     struct buf body =
         text("{\"ID\":\"" ID "\",\"Operation\":\"OperationTypeApply\",\"Info\":\"\",\"Who\":"
@@ -129,7 +122,6 @@ static void test_terraform_lock_info_is_parsed(void **state)
              "\"Path\":\"\"}");
     struct buf note = BUF_INIT;
     struct terraform_lock_info info;
-    (void)state;
     assert_null(terraform_lock_info_read(&body, &info));
     assert_true(bytes_equal(info.id, bytes_str(ID)));
     terraform_lock_info_note(&info, &note);
@@ -151,9 +143,8 @@ static void test_terraform_lock_info_is_parsed(void **state)
     json_decref(told(bytes_str("\xFF{")));
 }
 
-static void test_long_note_keeps_the_important_fields(void **state)
+TEST(test_long_note_keeps_the_important_fields)
 {
-    (void)state;
     for (size_t n = 1; n < 400; n++) {
         struct buf body = BUF_INIT, note = BUF_INIT;
         struct terraform_lock_info info;
@@ -172,7 +163,7 @@ static void test_long_note_keeps_the_important_fields(void **state)
     }
 }
 
-static void test_terraform_lock_ids_are_parsed(void **state)
+TEST(test_terraform_lock_ids_are_parsed)
 {
     static const struct {
         const char *body, *id; /* NULL: the body is invalid. */
@@ -190,7 +181,6 @@ static void test_terraform_lock_ids_are_parsed(void **state)
          "0123456789012345678901234567890123456789012345678901234567890123"},
         {"{\"ID\":\"01234567890123456789012345678901234567890123456789012345678901234\"}", NULL},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct buf body = text(cases[i].body);
         struct terraform_lock_info info = {0};
@@ -203,10 +193,9 @@ static void test_terraform_lock_ids_are_parsed(void **state)
     }
 }
 
-static void test_owner_matches_only_its_own_subject(void **state)
+TEST(test_owner_matches_only_its_own_subject)
 {
     static const char *const subjects[] = {"", "ci", "ci-2", "a/b", "auth0|42"};
-    (void)state;
     for (unsigned i = 0; i < 5; i++) {
         struct buf owner = BUF_INIT;
         owner_make(bytes_str(subjects[i]), bytes_str(ID), &owner);
@@ -220,7 +209,7 @@ static void test_owner_matches_only_its_own_subject(void **state)
 }
 
 /* The input is random fragments of valid bodies.  Parsed values must stay within their limits. */
-static void test_random_bodies_are_parsed_or_rejected(void **state)
+TEST(test_random_bodies_are_parsed_or_rejected)
 {
     static const char *const pieces[] = {
         "{",
@@ -245,7 +234,6 @@ static void test_random_bodies_are_parsed_or_rejected(void **state)
     };
     struct random random = {11};
     unsigned n_read = 0;
-    (void)state;
     for (unsigned i = 0; i < 200000; i++) {
         struct buf body = BUF_INIT, copy = BUF_INIT, note = BUF_INIT;
         struct fleetlock_body b = {0};
@@ -293,9 +281,8 @@ static struct buf body_with_values(unsigned n)
     return b;
 }
 
-static void test_body_with_too_many_values_is_rejected_before_parsing(void **state)
+TEST(test_body_with_too_many_values_is_rejected_before_parsing)
 {
-    (void)state;
     json_set_alloc_funcs(count_allocation, free);
     for (unsigned n = JSON_VALUES_MAX; n <= JSON_VALUES_MAX + 1; n++) {
         struct fleetlock_body machine = {0};
@@ -310,19 +297,4 @@ static void test_body_with_too_many_values_is_rejected_before_parsing(void **sta
         buf_deinit(&body);
     }
     json_set_alloc_funcs(malloc, free);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_fleetlock_bodies_are_parsed),
-        cmocka_unit_test(test_fleetlock_slots_are_set_per_group),
-        cmocka_unit_test(test_terraform_lock_info_is_parsed),
-        cmocka_unit_test(test_terraform_lock_ids_are_parsed),
-        cmocka_unit_test(test_long_note_keeps_the_important_fields),
-        cmocka_unit_test(test_owner_matches_only_its_own_subject),
-        cmocka_unit_test(test_body_with_too_many_values_is_rejected_before_parsing),
-        cmocka_unit_test(test_random_bodies_are_parsed_or_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

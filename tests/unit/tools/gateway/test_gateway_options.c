@@ -1,12 +1,7 @@
 /* Unit tests of tools/gateway/config/options.c: options that are given several times. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "tests/unit/support/support.h"
+#include "tests/unit/support/test.h"
 #include "tools/gateway/config/options.h"
 
 #include <fcntl.h>
@@ -43,11 +38,10 @@ static int parse(const char *text, struct options *ret, char said[4096])
 #define BASE                                                                                       \
     "--listen 127.0.0.1:1 --cluster 127.0.0.1:2 --jwks /keys --issuer https://a --policy /policy "
 
-static void test_audience_option_can_be_repeated(void **state)
+TEST(test_audience_option_can_be_repeated)
 {
     struct options o;
     char said[4096], many[2048] = BASE;
-    (void)state;
     assert_int_equal(parse(BASE "--audience a --audience b", &o, said), -1);
     assert_string_equal(o.audiences[0], "a");
     assert_string_equal(o.audiences[1], "b");
@@ -61,11 +55,10 @@ static void test_audience_option_can_be_repeated(void **state)
     assert_non_null(strstr(said, "--audience"));
 }
 
-static void test_overridden_option_causes_a_warning(void **state)
+TEST(test_overridden_option_causes_a_warning)
 {
     struct options o;
     char said[4096];
-    (void)state;
     assert_int_equal(parse(BASE "--audience a --insecure --insecure --issuer https://b", &o, said),
                      -1);
     assert_string_equal(o.issuer, "https://b");
@@ -77,7 +70,7 @@ static void test_overridden_option_causes_a_warning(void **state)
 
 /* Passwords need a policy but no token options.  An incomplete set of token options is still an
  * error. */
-static void test_passwords_require_a_policy(void **state)
+TEST(test_passwords_require_a_policy)
 {
     static const struct {
         const char *options, *wrong; /* NULL: the options are valid. */
@@ -91,7 +84,6 @@ static void test_passwords_require_a_policy(void **state)
     };
     struct options o;
     char said[4096];
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         int result = parse(cases[i].options, &o, said);
         if (result != (cases[i].wrong == NULL ? -1 : OPTIONS_EXIT_USAGE) ||
@@ -100,14 +92,13 @@ static void test_passwords_require_a_policy(void **state)
     }
 }
 
-static void test_lease_options_are_validated(void **state)
+TEST(test_lease_options_are_validated)
 {
     static const char *const wrong[] = {"--fleetlock-lease 59s", "--fleetlock-lease 31d",
                                         "--terraform-lease soon", "--fleetlock-slots 0",
                                         "--fleetlock-slots a/b=1"};
     struct options o;
     char said[4096], line[200];
-    (void)state;
     assert_int_equal(parse(PLACE "--no-auth", &o, said), -1);
     assert_int_equal(o.fleetlock_lease_ms, 86400000);
     assert_int_equal(o.terraform_lease_ms, 86400000);
@@ -126,15 +117,4 @@ static void test_lease_options_are_validated(void **state)
         assert_int_equal(parse(line, &o, said), OPTIONS_EXIT_USAGE);
         assert_non_null(strstr(said, wrong[i]));
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_audience_option_can_be_repeated),
-        cmocka_unit_test(test_overridden_option_causes_a_warning),
-        cmocka_unit_test(test_passwords_require_a_policy),
-        cmocka_unit_test(test_lease_options_are_validated),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

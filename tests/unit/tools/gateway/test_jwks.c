@@ -1,11 +1,6 @@
 /* Tests key sets and base64url, and JWS verification with the examples of RFC 7515 and RFC 8037. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
-
+#include "tests/unit/support/test.h"
 #include "tools/gateway/codec/base64url.h"
 #include "tools/gateway/token/jwks.h"
 #include "tools/gateway/token/jws.h"
@@ -68,7 +63,7 @@ static void check_key(const char *text, const char *want_reason)
     jwks_free(keys);
 }
 
-static void test_base64url_round_trips_and_rejects_invalid_input(void **state)
+TEST(test_base64url_round_trips_and_rejects_invalid_input)
 {
     /* RFC 4648, section 10, without padding; RFC 7515, appendix C. */
     static const char *const pairs[][2] = {
@@ -83,7 +78,6 @@ static void test_base64url_round_trips_and_rejects_invalid_input(void **state)
     };
     static const char *const wrong[] = {"A",    "Zg==",  "Zg=",  "Zh",   "Zm9=",  "Zm9",
                                         "Z m8", "Zm8\n", "A+z_", "A/z_", "AAAAA", "Zm\xc3\xb6"};
-    (void)state;
     for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {
         struct buf out = BUF_INIT;
         buf_add(&out, "x", 1);
@@ -118,13 +112,12 @@ static int verify(const struct jwks *keys, const char *text, const char *want_pa
     return result;
 }
 
-static void test_only_rfc_examples_with_public_key_signatures_verify(void **state)
+TEST(test_only_rfc_examples_with_public_key_signatures_verify)
 {
     static const char joe[] =
         "{\"iss\":\"joe\",\r\n \"exp\":1300819380,\r\n \"http://example.com/is_root\":true}";
     struct jwks *keys = parse("{\"keys\":[{" RSA_KEY "},{" EC_KEY "},{" OKP_KEY "}]}");
     struct jwks *rsa = parse("{\"keys\":[{" RSA_KEY "}]}");
-    (void)state;
     assert_int_equal(verify(keys, RS256_TOKEN, joe), 0);
     assert_int_equal(verify(keys, ES256_TOKEN, joe), 0);
     assert_int_equal(verify(keys, EDDSA_TOKEN, "Example of Ed25519 signing"), 0);
@@ -137,7 +130,7 @@ static void test_only_rfc_examples_with_public_key_signatures_verify(void **stat
 
 #define ONE(members) "{\"keys\":[{" members "}]}"
 
-static void test_only_usable_keys_are_accepted(void **state)
+TEST(test_only_usable_keys_are_accepted)
 {
     static const struct {
         const char *document;
@@ -181,16 +174,14 @@ static void test_only_usable_keys_are_accepted(void **state)
         {ONE("\"kty\":\"OKP\",\"crv\":\"Ed25519\",\"x\":\"AAAA\""), "coordinates"},
         {ONE("\"kty\":\"EC\",\"crv\":\"secp256k1\",\"x\":\"" EC_X "\",\"y\":\"" EC_Y "\""), "crv"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
         check_key(cases[i].document, cases[i].reason);
 }
 
-static void test_skipped_keys_are_reported(void **state)
+TEST(test_skipped_keys_are_reported)
 {
     struct jwks *keys = parse("{\"other\":1,\"keys\":[{\"kid\":\"a\",\"kty\":\"oct\"},{" RSA_KEY
                               "},{\"kid\":5},{\"kid\":\"\",\"use\":\"enc\"}]}");
-    (void)state;
     assert_int_equal(jwks_n_usable(keys), 1);
     assert_int_equal(jwks_n_skipped(keys), 3);
     assert_string_equal(jwks_skipped(keys, 0)->name, "a");
@@ -213,7 +204,7 @@ static void check_refused(const char *text, size_t size, const char *want)
         fail_msg("'%s' is not about '%s'", sentence, want);
 }
 
-static void test_invalid_key_sets_are_rejected(void **state)
+TEST(test_invalid_key_sets_are_rejected)
 {
     static const char *const wrong[][2] = {
         {"", "JSON"},
@@ -229,7 +220,6 @@ static void test_invalid_key_sets_are_rejected(void **state)
         {"{\"keys\":[{" OKP_KEY "},{\"kty\":\"RSA\",\"qi\":\"AA\"}]}", "private"},
     };
     struct buf many = BUF_INIT;
-    (void)state;
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
         check_refused(wrong[i][0], strlen(wrong[i][0]), wrong[i][1]);
     buf_printf(&many, "{\"keys\":[{}");
@@ -243,14 +233,13 @@ static void test_invalid_key_sets_are_rejected(void **state)
     buf_deinit(&many);
 }
 
-static void test_key_sets_are_compared(void **state)
+TEST(test_key_sets_are_compared)
 {
     struct jwks *a = parse("{\"keys\":[{" RSA_KEY "},{" EC_KEY ",\"kid\":\"e\"}]}");
     struct jwks *b = parse("{\"keys\":[{" EC_KEY ",\"kid\":\"e\"},{" RSA_KEY "}]}");
     struct jwks *c = parse("{\"keys\":[{" RSA_KEY "},{" EC_KEY ",\"kid\":\"f\"}]}");
     struct jwks *d = parse("{\"x\":1,\"keys\":[{" RSA_KEY "},{},{" EC_KEY ",\"kid\":\"e\"}]}");
     struct jwks *e = parse("{\"keys\":[{" RSA_KEY "}]}");
-    (void)state;
     assert_true(jwks_equal(a, a) && jwks_equal(a, d));
     assert_false(jwks_equal(a, b) || jwks_equal(a, c) || jwks_equal(a, e) || jwks_equal(e, a));
     jwks_free(a);
@@ -258,17 +247,4 @@ static void test_key_sets_are_compared(void **state)
     jwks_free(c);
     jwks_free(d);
     jwks_free(e);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_base64url_round_trips_and_rejects_invalid_input),
-        cmocka_unit_test(test_only_rfc_examples_with_public_key_signatures_verify),
-        cmocka_unit_test(test_only_usable_keys_are_accepted),
-        cmocka_unit_test(test_skipped_keys_are_reported),
-        cmocka_unit_test(test_invalid_key_sets_are_rejected),
-        cmocka_unit_test(test_key_sets_are_compared),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

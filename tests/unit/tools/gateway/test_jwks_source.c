@@ -1,12 +1,7 @@
 /* Tests fetching key sets from files and over a real socket, with retries and OpenID discovery. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "tests/unit/support/support.h"
+#include "tests/unit/support/test.h"
 #include "tools/gateway/token/jwks_retry.h"
 #include "tools/gateway/token/jwks_source.h"
 #include "tools/gateway/token/openid.h"
@@ -31,7 +26,7 @@
 #define UNUSABLE                                                                                   \
     "{\"keys\":[{\"kid\":\"a\",\"kty\":\"oct\"},{\"kty\":\"X\"},{\"kty\":\"X\"},{\"kid\":\"d\"}]}"
 
-static void test_key_set_locations_are_validated(void **state)
+TEST(test_key_set_locations_are_validated)
 {
     static const struct {
         const char *location;
@@ -57,7 +52,6 @@ static void test_key_set_locations_are_validated(void **state)
         {"https://", false, false},
         {"://x", false, false},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         const char *sentence = NULL;
         struct jwks_place place = {.location = cases[i].location};
@@ -69,7 +63,7 @@ static void test_key_set_locations_are_validated(void **state)
     }
 }
 
-static void test_discovery_document_is_parsed(void **state)
+TEST(test_discovery_document_is_parsed)
 {
     static const struct {
         const char *document;
@@ -89,7 +83,6 @@ static void test_discovery_document_is_parsed(void **state)
         {"https://a/", "https://a/.well-known/openid-configuration"},
         {"https://a/realms/b//", "https://a/realms/b/.well-known/openid-configuration"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char *url = NULL;
         char *sentence = NULL;
@@ -111,7 +104,7 @@ static void test_discovery_document_is_parsed(void **state)
     assert_null(openid_configuration_url("accounts.example"));
 }
 
-static void test_retry_delay_backs_off(void **state)
+TEST(test_retry_delay_backs_off)
 {
     static const struct {
         unsigned n_failures;
@@ -126,7 +119,6 @@ static void test_retry_delay_backs_off(void **state)
         {1, false, 3600, 3600}, {1, true, 86400, 3600},    {9, true, UINT64_MAX, 3600},
     };
     struct random random = {1};
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         uint64_t from_ms = cases[i].from_s * 1000;
         uint64_t to_ms = from_ms + (from_ms / 2 < 60000 ? from_ms / 2 : 60000);
@@ -254,11 +246,10 @@ static void check_explained(const struct rig *rig, const char *want)
     buf_deinit(&out);
 }
 
-static void test_keys_are_loaded_from_a_file(void **state)
+TEST(test_keys_are_loaded_from_a_file)
 {
     struct rig rig = {0};
     char *sentence = NULL;
-    (void)state;
     rig_open(&rig);
     assert_int_equal(jwks_source_open(&rig.loop, &rig.config, &rig.source, &sentence), -EINVAL);
     assert_non_null(strstr(sentence, "No such file"));
@@ -319,10 +310,9 @@ static void test_keys_are_loaded_from_a_file(void **state)
 }
 
 /* A set without a usable key replaces the previous set, because it may be a revocation. */
-static void test_empty_key_set_revokes_all_keys(void **state)
+TEST(test_empty_key_set_revokes_all_keys)
 {
     struct rig rig = {0};
-    (void)state;
     rig_open(&rig);
     write_file(rig.file, NO_KEYS);
     open_source(&rig);
@@ -346,10 +336,9 @@ static void test_empty_key_set_revokes_all_keys(void **state)
     rig_close(&rig);
 }
 
-static void test_keys_are_refreshed(void **state)
+TEST(test_keys_are_refreshed)
 {
     struct rig rig = {0};
-    (void)state;
     rig_open(&rig);
     rig.config.refresh_ms = 10;
     rig.config.clock = clock_system();
@@ -454,10 +443,9 @@ static void fetch_keys(struct rig *rig)
     assert_non_null(jwks_source_keys(rig->source));
 }
 
-static void test_keys_are_fetched_from_a_url(void **state)
+TEST(test_keys_are_fetched_from_a_url)
 {
     struct rig rig = {.head = "200 OK", .body = ONE_KEY};
-    (void)state;
     rig_open(&rig);
     serve(&rig, "");
     assert_uint_in_range(jwks_source_next_s(rig.source), 5, 8);
@@ -500,13 +488,12 @@ static void test_keys_are_fetched_from_a_url(void **state)
 }
 
 /* Even a token with an unknown key triggers no fetch before Retry-After has passed. */
-static void test_retry_after_is_honored(void **state)
+TEST(test_retry_after_is_honored)
 {
     struct rig rig = {.head = "200 OK", .body = ONE_KEY};
     char date[64], head[128];
     time_t tomorrow = (time_t)(clock_wall_ns(clock_system()) / NS_PER_S) + 86400;
     struct tm tm;
-    (void)state;
     rig_open(&rig);
     serve(&rig, "");
     fetch_keys(&rig);
@@ -531,10 +518,9 @@ static void test_retry_after_is_honored(void **state)
     rig_close(&rig);
 }
 
-static void test_bearer_token_is_sent(void **state)
+TEST(test_bearer_token_is_sent)
 {
     struct rig rig = {.head = "200 OK", .body = ONE_KEY};
-    (void)state;
     rig_open(&rig);
     rig.config.place.token_file = rig.token_file;
     serve(&rig, "");
@@ -561,10 +547,9 @@ static void test_bearer_token_is_sent(void **state)
     rig_close(&rig);
 }
 
-static void test_url_credentials_are_sent_as_basic_auth(void **state)
+TEST(test_url_credentials_are_sent_as_basic_auth)
 {
     struct rig rig = {.head = "403 Forbidden", .body = ONE_KEY};
-    (void)state;
     rig_open(&rig);
     serve(&rig, "me:s3%40cret@");
     next_fetch(&rig);
@@ -582,19 +567,4 @@ static int init(void **state)
     return 0;
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_key_set_locations_are_validated),
-        cmocka_unit_test(test_discovery_document_is_parsed),
-        cmocka_unit_test(test_retry_delay_backs_off),
-        cmocka_unit_test(test_keys_are_loaded_from_a_file),
-        cmocka_unit_test(test_empty_key_set_revokes_all_keys),
-        cmocka_unit_test(test_keys_are_refreshed),
-        cmocka_unit_test(test_keys_are_fetched_from_a_url),
-        cmocka_unit_test(test_retry_after_is_honored),
-        cmocka_unit_test(test_bearer_token_is_sent),
-        cmocka_unit_test(test_url_credentials_are_sent_as_basic_auth),
-    };
-    return cmocka_run_group_tests(tests, init, NULL);
-}
+TEST_GROUP_FIXTURES(init, NULL);

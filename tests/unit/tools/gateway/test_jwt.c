@@ -1,13 +1,8 @@
 /* Tests JWT validation and the token cache, with tokens that make_tokens.py generates with
  * independent software. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "raftstore/base/buf.h"
+#include "tests/unit/support/test.h"
 #include "tests/unit/tools/gateway/made_tokens.h"
 #include "tools/gateway/token/jwt.h"
 #include "tools/gateway/token/token_cache.h"
@@ -237,9 +232,8 @@ static bool is_for_headers(const char *reason)
     return true;
 }
 
-static void test_each_sample_token_has_the_expected_result(void **state)
+TEST(test_each_sample_token_has_the_expected_result)
 {
-    (void)state;
     assert_int_equal(made_n_tokens(), N_CASES);
     for (size_t i = 0; i < N_CASES; i++) {
         struct jwt_claims claims = {0};
@@ -255,11 +249,10 @@ static void test_each_sample_token_has_the_expected_result(void **state)
     }
 }
 
-static void test_claims_are_extracted(void **state)
+TEST(test_claims_are_extracted)
 {
     struct jwt_claims c = {0};
     const char *reason = NULL;
-    (void)state;
     assert_int_equal(jwt_verify(keys, &rules, made_token("es256"), &c, &reason), 0);
     assert_string_equal(c.subject, "ci");
     assert_int_equal(c.expires_s, NOW + 300);
@@ -297,9 +290,8 @@ static void check_roles(const char *name, const char *path, const char *want)
     jwt_claims_deinit(&c);
 }
 
-static void test_roles_are_found_by_claim_path(void **state)
+TEST(test_roles_are_found_by_claim_path)
 {
-    (void)state;
     check_roles("rs256", "realm_access.roles", "reader,deployer");
     check_roles("rs256", "/realm_access/roles", "reader,deployer");
     check_roles("rs256", "realm_access.role", "");
@@ -338,12 +330,11 @@ static void judge(const json_t *row, char *out, size_t size)
     jwt_claims_deinit(&c);
 }
 
-static void test_tokens_of_identity_providers(void **state)
+TEST(test_tokens_of_identity_providers)
 {
     size_t i;
     const json_t *row;
     static char got[16384], want[16384];
-    (void)state;
     assert_true(json_array_size(made_providers()) > 0);
     json_array_foreach(made_providers(), i, row) {
         judge(row, got, sizeof got);
@@ -370,10 +361,9 @@ static int verify(const struct jwks *set, const struct jwt_rules *r, struct byte
     return result;
 }
 
-static void test_validation_rules_are_configurable(void **state)
+TEST(test_validation_rules_are_configurable)
 {
     struct jwt_rules r = rules;
-    (void)state;
     r.strict_typ = true;
     assert_int_equal(verify(keys, &r, made_token("rs256")), 0);
     assert_int_equal(verify(keys, &r, made_token("typ_long")), 0);
@@ -397,11 +387,10 @@ static void test_validation_rules_are_configurable(void **state)
     assert_int_equal(verify(keys, &r, made_token("rs256")), JWT_INVALID);
 }
 
-static void test_key_is_found_when_token_or_key_has_no_id(void **state)
+TEST(test_key_is_found_when_token_or_key_has_no_id)
 {
     struct jwks *crowd = parse_keys("crowd");
     struct jwks *nameless = parse_keys("nameless");
-    (void)state;
     assert_int_equal(verify(crowd, &rules, made_token("crowd")), 0);
     assert_int_equal(verify(crowd, &rules, made_token("es256")), JWT_NO_KEY);
     assert_int_equal(verify(nameless, &rules, made_token("rs256")), 0);
@@ -410,20 +399,18 @@ static void test_key_is_found_when_token_or_key_has_no_id(void **state)
     jwks_free(nameless);
 }
 
-static void test_rotated_out_key_is_rejected(void **state)
+TEST(test_rotated_out_key_is_rejected)
 {
-    (void)state;
     assert_int_equal(verify(keys, &rules, made_token("rotated_out")), 0);
     assert_int_equal(verify(rotated, &rules, made_token("rotated_out")), JWT_NO_KEY);
     assert_int_equal(verify(rotated, &rules, made_token("rs256")), 0);
 }
 
 /* Try a change of each character, and each truncation. */
-static void test_any_modified_token_is_rejected(void **state)
+TEST(test_any_modified_token_is_rejected)
 {
     static const char *const names[] = {"rs256", "es256", "eddsa", "ps256_free"};
     static const char alphabet[] = "AQgwABx_-.";
-    (void)state;
     for (size_t n = 0; n < 4; n++) {
         struct bytes good = made_token(names[n]);
         char *copy = xmemdup(good.data, good.size);
@@ -459,13 +446,12 @@ static int ask(struct token_cache *cache,
     return result;
 }
 
-static void test_valid_tokens_are_cached(void **state)
+TEST(test_valid_tokens_are_cached)
 {
     struct token_cache *cache = token_cache_new(2);
     struct jwt_rules r = rules;
     struct jwks *none = NULL;
     const char *sentence = NULL;
-    (void)state;
     assert_int_equal(jwks_parse(bytes_str("{\"keys\":[]}"), &none, &sentence), 0);
     assert_int_equal(ask(cache, keys, 1, &r, "rs256"), 0);
     assert_int_equal(ask(cache, keys, 1, &r, "thief"), JWT_INVALID);
@@ -501,18 +487,4 @@ static void test_valid_tokens_are_cached(void **state)
     jwks_free(none);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_each_sample_token_has_the_expected_result),
-        cmocka_unit_test(test_claims_are_extracted),
-        cmocka_unit_test(test_roles_are_found_by_claim_path),
-        cmocka_unit_test(test_tokens_of_identity_providers),
-        cmocka_unit_test(test_validation_rules_are_configurable),
-        cmocka_unit_test(test_key_is_found_when_token_or_key_has_no_id),
-        cmocka_unit_test(test_rotated_out_key_is_rejected),
-        cmocka_unit_test(test_any_modified_token_is_rejected),
-        cmocka_unit_test(test_valid_tokens_are_cached),
-    };
-    return cmocka_run_group_tests(tests, make, unmake);
-}
+TEST_GROUP_FIXTURES(make, unmake);
