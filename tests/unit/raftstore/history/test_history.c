@@ -33,6 +33,31 @@ static void hold_names(unsigned n, uint64_t held_ns, struct lock_record record)
     }
 }
 
+static long peak_kib(void)
+{
+    struct rusage usage;
+    assert_int_equal(getrusage(RUSAGE_SELF, &usage), 0);
+    return usage.ru_maxrss;
+}
+
+/* This test must stay first in the file, because it reads the peak memory of the process. */
+TEST(test_summary_does_not_keep_all_names_in_memory)
+{
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+    skip(); /* The sanitizer adds its own memory. */
+#endif
+    history_rig_open(&rig, 256);
+    for (unsigned i = 0; i < 40000; i++) {
+        char path[512];
+        (void)snprintf(path, sizeof path, "%0200u/%0200u", 0, i);
+        history_rig_hold(&rig, path, NS_PER_S, released);
+    }
+    long before_kib = peak_kib();
+    assert_int_equal(history_rig_search(&rig, "", true).n_names, LOCK_LIST_MAX);
+    assert_uint_in_range(peak_kib() - before_kib, 0, 8192); /* The names have 16 MB. */
+    history_rig_close(&rig);
+}
+
 TEST(test_full_history_evicts_only_its_largest_share)
 {
     history_rig_open(&rig, 2);
@@ -220,31 +245,6 @@ TEST(test_step_thins_out_a_busy_name_but_keeps_its_failure)
     for (unsigned i = 0; i < 1000; i++)
         history_rig_hold(&rig, i == 7 ? "quiet" : "hot", NS_PER_S, i == 505 ? expired : released);
     assert_int_equal(search("", (Hf__Query){.step_ns = 100 * NS_PER_S}).n_records, 12);
-    history_rig_close(&rig);
-}
-
-static long peak_kib(void)
-{
-    struct rusage usage;
-    assert_int_equal(getrusage(RUSAGE_SELF, &usage), 0);
-    return usage.ru_maxrss;
-}
-
-/* This test runs first, because it reads the peak memory of the process. */
-TEST(test_summary_does_not_keep_all_names_in_memory)
-{
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-    skip(); /* The sanitizer adds its own memory. */
-#endif
-    history_rig_open(&rig, 256);
-    for (unsigned i = 0; i < 40000; i++) {
-        char path[512];
-        (void)snprintf(path, sizeof path, "%0200u/%0200u", 0, i);
-        history_rig_hold(&rig, path, NS_PER_S, released);
-    }
-    long before_kib = peak_kib();
-    assert_int_equal(history_rig_search(&rig, "", true).n_names, LOCK_LIST_MAX);
-    assert_uint_in_range(peak_kib() - before_kib, 0, 8192); /* The names have 16 MB. */
     history_rig_close(&rig);
 }
 
