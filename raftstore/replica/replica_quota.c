@@ -1,5 +1,5 @@
 /* Replicates the leader's quotas, lowered so that the lock table fits the memory of the smallest
- * voter (lock/budget.c).
+ * voter (lock/api/budget.c).
  *
  * A LEVEL command that keeps the feature level carries the quotas.  Nodes of every release apply it,
  * so the results of commands depend only on replicated state. */

@@ -7,7 +7,7 @@
 
 #include "raftstore/lock/view.h"
 
-#define RECEIPT_NS (500000 * MS) /* The table keeps a receipt for longer (lock/receipt.c). */
+#define RECEIPT_NS (500000 * MS) /* The table keeps a receipt for longer (lock/record/receipt.c). */
 
 /* ---- Requests ---------------------------------------------------------------------------- */
 

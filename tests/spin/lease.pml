@@ -2,7 +2,7 @@
  * changes.
  *
  * It covers the leader's timestamps and ticks (raftstore/replica/replica_propose.c); expiry, the
- * queue and results kept for retries (raftstore/lock/expire.c, grant_waiting.c, results.c); and
+ * queue and results kept for retries (raftstore/lock/grant/expire.c, grant_waiting.c, results.c); and
  * the client's deadlines (raftstore/client/deadline.c, command.c, lease.c).
  *
  * tick() is one unit of real time. All times are relative, so that infinite runs have finitely
@@ -223,7 +223,7 @@ inline settle()
     fi
 }
 
-/* raftstore/lock/expire.c: expire everything that is due before applying the command. */
+/* raftstore/lock/grant/expire.c: expire everything that is due before applying the command. */
 inline expire()
 {
 #ifdef MUT_SKIP_EXPIRY
@@ -332,7 +332,7 @@ inline forget_result(x)
     cl[x].kstamp = 0
 }
 
-/* raftstore/lock/step.c: at most once. */
+/* raftstore/lock/api/step.c: at most once. */
 inline run_once()
 {
     if

@@ -1,7 +1,7 @@
 /* Models session keepalives, loss at the local deadline, courtesy holds and resumption. There
  * are two clients with one session each, one session-bound lock, a queue and leader changes.
  *
- * It covers raftstore/lock/session.c (alive, lapsed, ended; eviction), acquire.c and
+ * It covers raftstore/lock/grant/session.c (alive, lapsed, ended; eviction), acquire.c and
  * grant_waiting.c; raftstore/client/session.c (local deadline, loss, resumption); and
  * fs/loss/lock_lost.c with lost=freeze, which relies on a hold again after its session resumes.
  * Without that option a loss is final, which allows fewer behaviours. Each command executes once
@@ -169,7 +169,7 @@ inline end_session(x)
     se[x].end = 0
 }
 
-/* raftstore/lock/session.c, session_expire(). */
+/* raftstore/lock/grant/session.c, session_expire(). */
 inline expire_session(x)
 {
     if

@@ -1,4 +1,4 @@
-/* The quotas that a leader derives from the free memory and the totals (lock/budget.c). */
+/* The quotas that a leader derives from the free memory and the totals (lock/api/budget.c). */
 #include "tests/unit/raftstore/lock/lock_script.h"
 
 #include "raftstore/lock/view.h"
