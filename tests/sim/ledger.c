@@ -491,7 +491,7 @@ static bool lists_lost_file(const struct fence_list *list, uint64_t file_id)
     return false;
 }
 
-/* A change that lists its locks is refused only if one of them was broken; mount_effects.c checks
+/* A change that lists its locks is refused only if one of them was broken; mount/effects.c checks
  * the converse.  Any other change is refused exactly if a lock of its session was broken after the
  * change began. */
 static void break_check(struct world *w, const struct lock_command *c, const struct lock_result *r)

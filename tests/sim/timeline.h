@@ -4,7 +4,7 @@
 #ifndef HOLDFAST_SIM_TIMELINE_H
 #define HOLDFAST_SIM_TIMELINE_H
 
-#include "tests/sim/mount.h"
+#include "tests/sim/mount/mount.h"
 
 /* A set of names has one bit for each path, each subdirectory and each client's claim file. */
 #define NAME_OF_PATH(path)        (UINT64_C(1) << (path))
@@ -58,7 +58,8 @@ struct facts timeline_at(const struct world *w, size_t state);
 /* Return the set that contains only this path; it is empty if no mount uses the path. */
 uint64_t timeline_name(struct bytes path);
 
-/* Set `follows` and `is_old` of a mount's waiter from the calls of its process (mount_referent.c). */
+/* Set `follows` and `is_old` of a mount's waiter from the calls of its process
+ * (mount/referent.c). */
 void mount_describe_waiter(struct fact *waiter);
 
 #endif

@@ -1,7 +1,7 @@
 /* Starts and retires the jobs of one mount, and delivers the mount's signals to them. */
 #include "tests/sim/jobs/job.h"
 
-#include "tests/sim/mount_internal.h"
+#include "tests/sim/mount/internal.h"
 
 #include <signal.h>
 #include <stdlib.h>

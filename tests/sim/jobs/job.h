@@ -14,7 +14,7 @@
 
 #include "tests/sim/jobs/jobs.h"
 #include "tests/sim/jobs/task.h"
-#include "tests/sim/process.h"
+#include "tests/sim/mount/process.h"
 
 /* Under `protect`, each renewed lock must survive as long an outage as a lease with this TTL. */
 #define PROTECTED_TTL_MS 60000u

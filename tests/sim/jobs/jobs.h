@@ -12,7 +12,7 @@
 #ifndef HOLDFAST_SIM_JOBS_JOBS_H
 #define HOLDFAST_SIM_JOBS_JOBS_H
 
-#include "tests/sim/mount.h"
+#include "tests/sim/mount/mount.h"
 
 #define JOB_MOUNTS 2u /* The client after their processes is the breaker. */
 

@@ -7,7 +7,7 @@
 
 #include "fs/supervisor/lost_signal.h"
 #include "raftstore/client/deadline.h"
-#include "tests/sim/mount_internal.h"
+#include "tests/sim/mount/internal.h"
 
 #include <stdlib.h>
 #include <sys/param.h>

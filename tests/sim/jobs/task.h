@@ -1,5 +1,5 @@
 /* The processes of a simulated host with the option --jobs: their tree, descriptors, signals and
- * exits.  They are called tasks, to distinguish them from the processes of tests/sim/process.h. */
+ * exits.  They are called tasks, to distinguish them from those of tests/sim/mount/process.h. */
 #ifndef HOLDFAST_SIM_JOBS_TASK_H
 #define HOLDFAST_SIM_JOBS_TASK_H
 

@@ -1,5 +1,5 @@
 /* The flock(2) and fcntl(2) calls of simulated processes. */
-#include "tests/sim/process.h"
+#include "tests/sim/mount/process.h"
 
 #include <errno.h>
 #include <fcntl.h>

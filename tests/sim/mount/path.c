@@ -2,7 +2,7 @@
  *
  * A lookup also shows which file an inode stands for: the one that had the name, according to the
  * cluster's log, during the whole call.  The kernel keeps that identity with the inode. */
-#include "tests/sim/process.h"
+#include "tests/sim/mount/process.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* Starts and frees the daemon of a simulated mount, as fs/daemon/ does for a real one. */
-#include "tests/sim/mount_internal.h"
+#include "tests/sim/mount/internal.h"
 
 #include "fs/attr/attr.h"
 #include "fs/control/control.h"

@@ -1,5 +1,5 @@
 /* Checks that each descriptor's state agrees with its inode, lock owners and requests. */
-#include "tests/sim/mount_internal.h"
+#include "tests/sim/mount/internal.h"
 
 #include "fs/flock/request_internal.h"
 

@@ -1,5 +1,5 @@
 /* The entry points through which the simulation drives a mount. */
-#include "tests/sim/mount_internal.h"
+#include "tests/sim/mount/internal.h"
 
 #include "tests/sim/cable.h"
 #include "tests/sim/jobs/jobs.h"

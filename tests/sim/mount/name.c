@@ -1,7 +1,7 @@
 /* Renames, links and unlinks of files that simulated processes may hold or await.
  *
  * The calling process keeps its locks, and the exclusion checks follow them to the new names. */
-#include "tests/sim/process.h"
+#include "tests/sim/mount/process.h"
 
 #include <errno.h>
 #include <sys/stat.h>

@@ -6,7 +6,7 @@
  * - On a default mount, only a holder removes a locked file.
  *
  * A command is recognized by its text, its mtime or its names. */
-#include "tests/sim/process.h"
+#include "tests/sim/mount/process.h"
 
 #include "tests/sim/cable.h"
 

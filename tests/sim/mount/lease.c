@@ -1,5 +1,5 @@
 /* Leases that simulated processes acquire with O_EXCL, and the life of any lease. */
-#include "tests/sim/process.h"
+#include "tests/sim/mount/process.h"
 
 #include <errno.h>
 #include <fcntl.h>

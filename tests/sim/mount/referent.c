@@ -2,7 +2,7 @@
  *
  * The rules are those of "What a descriptor refers to" in docs/internals/mount.md.  Where they
  * depend on what the mount has looked up, the result contains every possibility. */
-#include "tests/sim/process.h"
+#include "tests/sim/mount/process.h"
 
 #include "fs/inode/inode.h"
 

@@ -2,7 +2,7 @@
  *
  * It waits for a lock of the same kind and mode as the main thread, so the order of the two grants
  * does not matter.  Either call can be interrupted, and its rollback must spare the other's grant. */
-#include "tests/sim/process.h"
+#include "tests/sim/mount/process.h"
 
 #include <errno.h>
 #include <string.h>

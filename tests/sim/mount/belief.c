@@ -3,7 +3,7 @@
  * A process keeps its own record of what its calls have granted.  If that record conflicts with
  * another client's, or the cluster has no such hold, the process calls fsync(2), which must then
  * report the loss.  A lease without a descriptor is valid for its TTL instead. */
-#include "tests/sim/process.h"
+#include "tests/sim/mount/process.h"
 
 #include "tests/sim/outage.h"
 

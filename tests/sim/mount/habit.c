@@ -1,7 +1,7 @@
 /* Leases that simulated processes acquire with mkdir(2), link(2) and rename(2).  Such a lease has
  * no descriptor, so it is renewed by touch(1) and released by name.  On a `persist` mount, the same
  * calls create ordinary names. */
-#include "tests/sim/process.h"
+#include "tests/sim/mount/process.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,5 @@
 /* Simulated processes: their calls, open files, signals and exits. */
-#include "tests/sim/process.h"
+#include "tests/sim/mount/process.h"
 
 #include "fs/fuse/timed_out_walk.h"
 

@@ -1,6 +1,6 @@
 /* Small file operations of simulated processes: write, read, truncate, chmod, touch and remove.
  * Each text is unique, so it identifies its writer. */
-#include "tests/sim/process.h"
+#include "tests/sim/mount/process.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,16 +1,16 @@
 /* The daemon of a simulated mount.  process.h has the mount's processes.
  *
- *     mount.c          entry points for the simulation
- *     mount_daemon.c   the daemon
- *     mount_keeper.c   the supervisor: killing and replacing the daemon
- *     mount_check.c    comparison of the daemon's state with the kernel and the cluster */
+ *     mount.c      entry points for the simulation
+ *     daemon.c     the daemon
+ *     keeper.c     the supervisor: killing and replacing the daemon
+ *     check.c      comparison of the daemon's state with the kernel and the cluster */
 #ifndef HOLDFAST_SIM_MOUNT_INTERNAL_H
 #define HOLDFAST_SIM_MOUNT_INTERNAL_H
 
 #include "fs/flock/lock_owner.h"
 #include "fs/ops/ops.h"
 #include "fs/recovery/inflight_slots.h"
-#include "tests/sim/process.h"
+#include "tests/sim/mount/process.h"
 
 #define LANDING_END_BYTES INFLIGHT_SLOTS_BYTES
 
@@ -41,11 +41,11 @@ void mount_end(struct mount *m);
 /* Pause the daemon's timers and connections for this much world time. */
 void mount_sleep(struct mount *m, uint64_t ns);
 
-/* ---- mount_invariant.c ---- */
+/* ---- invariant.c ---- */
 
 void mount_check_descriptors(struct mount *m);
 
-/* ---- mount_check.c ---- */
+/* ---- check.c ---- */
 
 /* Check that the daemon and the kernel agree on the lookup count of each inode. */
 void mount_check_inodes(struct mount *m);
@@ -54,7 +54,7 @@ void mount_check_holds(struct mount *m);
 /* Check that the cluster has each range of the daemon's lock owners. */
 void mount_check_lockers(struct mount *m);
 
-/* ---- mount_daemon.c ---- */
+/* ---- daemon.c ---- */
 
 void daemon_start(struct mount *m);
 /* Start a daemon from the saved state, which it takes over.  Return: 0 or -EBADMSG. */
@@ -66,7 +66,7 @@ void daemon_read(void *mount);
 /* Free the daemon, and then call keeper_next(). */
 void daemon_free(struct mount *m);
 
-/* ---- mount_keeper.c ---- */
+/* ---- keeper.c ---- */
 
 #define STEPS_MAX 60u /* The usual argument of keeper_plan(). */
 struct job_journal *keeper_journal_new(void);

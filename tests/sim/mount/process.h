@@ -1,28 +1,28 @@
 /* The processes of a simulated mount, and the checks on them.
  *
- *     mount_process.c   calls, open files, signals and exits
- *     mount_lease.c     leases acquired with O_EXCL
- *     mount_habit.c     leases acquired with mkdir, link and rename
- *     mount_lock.c      flock and fcntl locks
- *     mount_reinstate.c a lock that precedes the first command of a lease
- *     mount_thread.c    a second thread that locks through the same descriptor
- *     mount_wait.c      opens in wait directories
- *     mount_file.c      small files
- *     mount_name.c      renames, links and unlinks of files that may be locked
- *     mount_path.c      lookups, subdirectories, and the file that each inode stands for
- *     mount_belief.c    the locks that a process relies on
- *     mount_effects.c   the effects of calls in the cluster's log
- *     mount_referent.c  what the inodes and names in a call can refer to
- *     mount_cause.c     the causes that a refused call must have
+ *     process.c    calls, open files, signals and exits
+ *     lease.c      leases acquired with O_EXCL
+ *     habit.c      leases acquired with mkdir, link and rename
+ *     lock.c       flock and fcntl locks
+ *     reinstate.c  a lock that precedes the first command of a lease
+ *     thread.c     a second thread that locks through the same descriptor
+ *     wait.c       opens in wait directories
+ *     file.c       small files
+ *     name.c       renames, links and unlinks of files that may be locked
+ *     path.c       lookups, subdirectories, and the file that each inode stands for
+ *     belief.c     the locks that a process relies on
+ *     effects.c    the effects of calls in the cluster's log
+ *     referent.c   what the inodes and names in a call can refer to
+ *     cause.c      the causes that a refused call must have
  *
  * These files see the results of calls, the control directory and the cluster.  They cannot see the
  * daemon's memory, so a bug in the daemon cannot excuse itself. */
-#ifndef HOLDFAST_SIM_PROCESS_H
-#define HOLDFAST_SIM_PROCESS_H
+#ifndef HOLDFAST_SIM_MOUNT_PROCESS_H
+#define HOLDFAST_SIM_MOUNT_PROCESS_H
 
 #include "fs/config/options.h"
 #include "tests/sim/kernel.h"
-#include "tests/sim/mount.h"
+#include "tests/sim/mount/mount.h"
 #include "tests/sim/timeline.h"
 
 #define FILES       2u                  /* Descriptors per process. */
@@ -260,7 +260,7 @@ struct mount {
     struct site site;
     struct options options;
     struct kernel kernel;
-    struct daemon *daemon; /* mount_internal.h */
+    struct daemon *daemon; /* internal.h */
     bool mounted;
     uint64_t asleep_ns; /* World time until which the host is stopped. */
     uint64_t awake_ns;  /* The mount's clock at the end of the latest stop or daemon restart. */
@@ -279,7 +279,7 @@ struct mount {
     struct mount_counts counts;
 };
 
-/* ---- mount.c, mount_daemon.c, mount_keeper.c ---- */
+/* ---- mount.c, daemon.c, keeper.c ---- */
 
 uint64_t mount_now_ns(const struct mount *m);
 struct incidents mount_incidents(const struct mount *m);
@@ -294,7 +294,7 @@ void daemon_serve(struct mount *m);
 /* Kill the daemon within `n_steps` of its steps. */
 void keeper_plan(struct mount *m, unsigned n_steps);
 
-/* ---- mount_process.c ---- */
+/* ---- process.c ---- */
 
 void process_init(struct process *p, struct mount *m, unsigned slot);
 /* Take the next step, or disturb the call in progress. */
@@ -332,7 +332,7 @@ void process_close_all(struct process *p);
 /* Close a file in another thread, while the main thread waits for a lock. */
 void process_close_in_thread(struct process *p, struct file *f);
 
-/* ---- mount_path.c ---- */
+/* ---- path.c ---- */
 
 /* Choose a path, enter its directory, and then call `then`. */
 void process_choose_path(struct process *p, process_step then);
@@ -365,7 +365,7 @@ void process_send_rename(struct process *p, process_step then);
 /* Remove or rename a subdirectory. */
 void process_change_directory(struct process *p);
 
-/* ---- mount_belief.c ---- */
+/* ---- belief.c ---- */
 
 /* Check the locks of the process against those of all other clients. */
 void process_believes(struct process *p);
@@ -399,7 +399,7 @@ uint64_t process_rival(const struct process *p, const struct want *want, bool le
 /* Return the first byte of a part of the range, or with APP_PARTS the end of the last part. */
 uint64_t part_start(unsigned part);
 
-/* ---- mount_effects.c ---- */
+/* ---- effects.c ---- */
 
 /* Declare what the current call changes.  `a` and `b` identify the command in the log: they are
  * names, or the unique text of a write; NULL if unused.
@@ -417,7 +417,7 @@ void process_change_returned(struct process *p, int error);
 void mount_abandon_changes(struct mount *m);
 void mount_free_changes(struct mount *m);
 
-/* ---- mount_referent.c, mount_cause.c ---- */
+/* ---- referent.c, cause.c ---- */
 
 /* Record the name of the inode that the current call returns, if it returns one. */
 void process_note_origin(struct process *p, const struct answer *a);
@@ -434,7 +434,7 @@ uint64_t names_below(uint64_t directories, const char *name);
  * has just returned.  For a lookup, EEXIST means that it has found the name. */
 bool process_explains(const struct process *p, const struct call_record *call, int error);
 
-/* ---- mount_lease.c, mount_habit.c ---- */
+/* ---- lease.c, habit.c ---- */
 
 void process_begin_lease(struct process *p);
 void process_act_lease(struct process *p, bool quiet);
@@ -451,7 +451,7 @@ void process_begin_link(struct process *p);
 void process_rename_lease(struct process *p);
 void process_touch_lease(struct process *p);
 
-/* ---- mount_lock.c, mount_thread.c ---- */
+/* ---- lock.c, thread.c ---- */
 
 void process_begin_locks(struct process *p);
 void process_act_locks(struct process *p, bool quiet);
@@ -468,12 +468,12 @@ void process_take(struct process *p, const struct want *want);
 /* Request an overlapping lock in a second thread, while the main thread waits for one. */
 void process_start_thread(struct process *p);
 
-/* ---- mount_wait.c ---- */
+/* ---- wait.c ---- */
 
 void process_begin_wait(struct process *p);
 void process_act_wait(struct process *p, bool quiet);
 
-/* ---- mount_reinstate.c ---- */
+/* ---- reinstate.c ---- */
 
 /* Return true if the process tends to lock its lease, and then to write its first command. */
 bool process_locks_first(const struct process *p);
@@ -484,7 +484,7 @@ void process_reinstate(struct process *p);
 /* Return the token behind a lease's inode.  A descriptor keeps its inode when the token changes. */
 uint64_t process_lease_token(const struct process *p, fuse_ino_t ino);
 
-/* ---- mount_name.c, mount_file.c ---- */
+/* ---- name.c, file.c ---- */
 
 /* Rename, link or unlink the file at the process's path, which any process may hold or await. */
 void process_change_name(struct process *p);

@@ -2,8 +2,8 @@
  *
  * The lock replaces the lease, and `renew` or `keep` replaces the lock with a new lease: see
  * "Locking after O_EXCL" in holdfast-files(7).  The process relies on its lock throughout the
- * command, so the checks of mount_belief.c find any instant at which it has neither. */
-#include "tests/sim/process.h"
+ * command, so the checks of belief.c find any instant at which it has neither. */
+#include "tests/sim/mount/process.h"
 
 #include <errno.h>
 #include <string.h>

@@ -2,7 +2,7 @@
  *
  * The evidence is the cluster's state at the instants of the call (timeline.h), the caller's earlier
  * calls, and the injected faults.  Neither a result code nor a report of the daemon counts. */
-#include "tests/sim/process.h"
+#include "tests/sim/mount/process.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* Opens in wait directories (the option --waits).
  *
- * A successful open counts as an flock, so mount_belief.c checks its exclusion. */
-#include "tests/sim/process.h"
+ * A successful open counts as an flock, so belief.c checks its exclusion. */
+#include "tests/sim/mount/process.h"
 
 #include "fs/config/wait_spec.h"
 #include "tests/sim/cable.h"
@@ -155,7 +155,7 @@ static void on_name(struct process *p, const struct answer *a)
 {
     if (!take_node(p, a))
         return;
-    /* The call declares no change, so mount_effects.c reports a truncation. */
+    /* The call declares no change, so effects.c reports a truncation. */
     struct fuse_file_info fi = process_new_file(p, O_RDWR | (process_chance(p, 300) ? O_TRUNC : 0));
     struct kernel_call *c = process_call(p, p->wait.directory, on_opened);
     c->check = process_check_grant;
