@@ -35,6 +35,7 @@ sim_exe = executable(
     'disk.c',
     'faults.c',
     'files.c',
+    'grant_order.c',
     'image.c',
     'jobs/breaker.c',
     'jobs/check.c',
