@@ -13,7 +13,8 @@
 #define PATIENCE_NS (1500 * MS)
 #define AGE_MAX_NS  (PATIENCE_NS << 15) /* An older hold raises the patience no further. */
 
-struct line {
+/* A grant, and the queue that it is checked against. */
+struct queue_check {
     struct world *world;
     const struct lock_effect *granted;
     uint64_t place; /* The queue position of the granted request. */
@@ -25,13 +26,13 @@ struct line {
 
 static bool visit_own(void *arg, const struct lock_hold_view *h)
 {
-    struct line *l = arg;
+    struct queue_check *l = arg;
     l->known = h->token != l->granted->token && bytes_equal(h->owner, l->granted->owner);
     return !l->known;
 }
 
 /* The table shows the state after the command, which may have ended the hold after the grant. */
-static bool existed_at_grant(const struct line *l, const struct token_record *h)
+static bool existed_at_grant(const struct queue_check *l, const struct token_record *h)
 {
     struct lock_hold_view view;
     struct bytes path;
@@ -44,7 +45,7 @@ static bool existed_at_grant(const struct line *l, const struct token_record *h)
     return lock_find_token(l->table, h->token, &view, &path);
 }
 
-static bool conflicts(const struct line *l,
+static bool conflicts(const struct queue_check *l,
                       const struct token_record *h,
                       const struct lock_waiter_view *v,
                       uint64_t path_sum)
@@ -57,7 +58,7 @@ static bool conflicts(const struct line *l,
 
 /* Return when a hold stopped blocking a waiter at this path: it ended, was upgraded or was renamed.
  * Return 0 if it never blocked the waiter there, and UINT64_MAX if it still does. */
-static uint64_t blocked_until(const struct line *l,
+static uint64_t blocked_until(const struct queue_check *l,
                               const struct token_record *h,
                               const struct lock_waiter_view *v,
                               uint64_t path_sum)
@@ -77,8 +78,9 @@ static uint64_t blocked_until(const struct line *l,
 
 /* Return a lower bound of the waiter's patience after its first yield: twice the lowest age at
  * which a hold that can have caused the yield stopped blocking it. */
-static uint64_t
-second_patience_ns(const struct line *l, const struct lock_waiter_view *v, const struct told *t)
+static uint64_t second_patience_ns(const struct queue_check *l,
+                                   const struct lock_waiter_view *v,
+                                   const struct request_record *t)
 {
     const struct ledger *ledger = l->world->ledger;
     uint64_t shortest_ns = t->checks_age ? AGE_MAX_NS : PATIENCE_NS;
@@ -99,9 +101,9 @@ second_patience_ns(const struct line *l, const struct lock_waiter_view *v, const
 
 /* A yield may outlast its blocker by as long as that hold blocked the waiter beyond PATIENCE_NS.
  * @has_left: the waiter has just moved away with its file, so the holds there stop blocking it. */
-static uint64_t minimum_yield_end(const struct line *l,
+static uint64_t minimum_yield_end(const struct queue_check *l,
                                   const struct lock_waiter_view *v,
-                                  const struct told *t,
+                                  const struct request_record *t,
                                   bool has_left)
 {
     const struct ledger *ledger = l->world->ledger;
@@ -121,8 +123,8 @@ static uint64_t minimum_yield_end(const struct line *l,
 /* Record that the waiter is at the path of `l`. */
 static bool follow_waiter(void *arg, const struct lock_waiter_view *v)
 {
-    const struct line *l = arg;
-    struct told *t = told_at(l->world->ledger, v->session_id, v->seq);
+    const struct queue_check *l = arg;
+    struct request_record *t = ledger_request(l->world->ledger, v->session_id, v->seq);
     if (t != NULL && t->path_sum != l->path_sum) {
         t->yield_until_ns = minimum_yield_end(l, v, t, true);
         t->path_sum = l->path_sum;
@@ -133,7 +135,7 @@ static bool follow_waiter(void *arg, const struct lock_waiter_view *v)
 
 static bool follow_waiters(void *arg, const struct lock_node_view *node)
 {
-    struct line *l = arg;
+    struct queue_check *l = arg;
     if (node->type == LOCK_NODE_LOCK && node->n_waiters > 0) {
         l->path_sum = check_hash(node->path);
         lock_node_waiters(l->table, node, follow_waiter, l);
@@ -142,7 +144,7 @@ static bool follow_waiters(void *arg, const struct lock_node_view *node)
 }
 
 /* Return: the oldest hold that conflicted with the waiter at the time of the grant, or NULL. */
-static const struct token_record *oldest_blocker(const struct line *l,
+static const struct token_record *oldest_blocker(const struct queue_check *l,
                                                  const struct lock_waiter_view *v)
 {
     const struct ledger *ledger = l->world->ledger;
@@ -154,7 +156,8 @@ static const struct token_record *oldest_blocker(const struct line *l,
 }
 
 /* One hold must have blocked the waiter for its patience, which grows with each yield. */
-static bool may_overtake(struct line *l, const struct lock_waiter_view *v, struct told *t)
+static bool
+may_overtake(struct queue_check *l, const struct lock_waiter_view *v, struct request_record *t)
 {
     const struct token_record *h = oldest_blocker(l, v);
     if (lock_level(l->table) < LOCK_LEVEL_FAIRNESS)
@@ -176,7 +179,7 @@ static bool may_overtake(struct line *l, const struct lock_waiter_view *v, struc
 }
 
 /* Return true if the command moved the waiter to this path, with its file, only after the grant. */
-static bool arrived_later(const struct line *l, const struct told *t)
+static bool arrived_later(const struct queue_check *l, const struct request_record *t)
 {
     for (const struct lock_effect *e = l->granted; e < l->world->ledger->effects_end; e++) {
         if (e->type == LOCK_EFFECT_FILE && bytes_equal(e->path, l->granted->path))
@@ -187,9 +190,9 @@ static bool arrived_later(const struct line *l, const struct told *t)
 
 static bool visit_waiter(void *arg, const struct lock_waiter_view *v)
 {
-    struct line *l = arg;
+    struct queue_check *l = arg;
     const struct lock_effect *e = l->granted;
-    struct told *t = told_at(l->world->ledger, v->session_id, v->seq);
+    struct request_record *t = ledger_request(l->world->ledger, v->session_id, v->seq);
     if (t != NULL && t->place != 0 && t->place < l->place && v->start <= e->end &&
         e->start <= v->end && !bytes_equal(v->owner, e->owner) &&
         (v->mode == LOCK_EXCLUSIVE || e->mode == LOCK_EXCLUSIVE) && !arrived_later(l, t) &&
@@ -206,7 +209,7 @@ static bool visit_waiter(void *arg, const struct lock_waiter_view *v)
 /* Return true if the owner had another hold at the path when the effect occurred. */
 static bool owner_holds(struct world *w, const struct lock_table *t, const struct lock_effect *e)
 {
-    struct line l = {.world = w, .granted = e};
+    struct queue_check l = {.world = w, .granted = e};
     struct lock_node_view node = lock_lookup(t, e->path);
     for (const struct lock_effect *later = e; later < w->ledger->effects_end; later++) {
         if ((later->type == LOCK_EFFECT_ENDED || later->type == LOCK_EFFECT_RENAMED) &&
@@ -232,25 +235,25 @@ void grant_order_check(struct world *w,
                        const struct lock_command *c,
                        const struct lock_effect *e)
 {
-    const struct told *told = told_at(w->ledger, e->session_id, e->seq);
+    const struct request_record *request = ledger_request(w->ledger, e->session_id, e->seq);
     /* A POSIX lock replaces adjacent locks of its owner. */
     const struct lock_effect *ended = w->ledger->ended;
     bool grows = ended != NULL && bytes_equal(ended->owner, e->owner);
-    bool waited = e->waited && told != NULL;
+    bool waited = e->waited && request != NULL;
     /* A lock also replaces its holder's lease atomically, ahead of any waiter, and vice versa. */
     bool follows =
         ended != NULL && ((c->flags & LOCK_F_LEAVE) != 0
                               ? ended->token == c->token
                               : c->op == LOCK_OP_ACQUIRE && bytes_equal(ended->owner, c->held_by));
-    struct line l = {
+    struct queue_check l = {
         .world = w,
         .granted = e,
-        .place = waited ? told->place : UINT64_MAX,
+        .place = waited ? request->place : UINT64_MAX,
         .table = t,
         .path_sum = check_hash(e->path),
         .at_tree = lock_name_is_tree(e->path),
     };
-    if (grows || follows || (waited ? told->known : may_be_nested(t, c)) || owner_holds(w, t, e))
+    if (grows || follows || (waited ? request->known : may_be_nested(t, c)) || owner_holds(w, t, e))
         return;
     struct lock_node_view node = lock_lookup(t, e->path);
     if (node.type == LOCK_NODE_LOCK)
@@ -263,17 +266,17 @@ void grant_order_on_queued(struct world *w,
                            const struct lock_effect *e)
 {
     struct ledger *l = w->ledger;
-    struct told *told = told_at(l, e->session_id, e->seq);
-    if (told != NULL) {
-        told->checks_age = told->place == 0 && lock_level(t) >= LOCK_LEVEL_PRECONDITIONS;
-        told->place = ++l->last_place;
-        told->path_sum = check_hash(e->path);
-        told->known = owner_holds(w, t, e) || may_be_nested(t, c);
+    struct request_record *request = ledger_request(l, e->session_id, e->seq);
+    if (request != NULL) {
+        request->checks_age = request->place == 0 && lock_level(t) >= LOCK_LEVEL_PRECONDITIONS;
+        request->place = ++l->last_place;
+        request->path_sum = check_hash(e->path);
+        request->known = owner_holds(w, t, e) || may_be_nested(t, c);
     }
 }
 
 void grant_order_follow_waiters(struct world *w, const struct lock_table *t)
 {
     lock_list_prefix(t, bytes_str(""), bytes_str(""), follow_waiters, NULL,
-                     &(struct line){.world = w, .table = t});
+                     &(struct queue_check){.world = w, .table = t});
 }

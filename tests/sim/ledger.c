@@ -24,7 +24,7 @@ struct ledger *ledger_new(void)
 void ledger_free(struct ledger *l)
 {
     for (size_t i = 0; i < l->n_sessions; i++)
-        free(l->sessions[i].told);
+        free(l->sessions[i].requests);
     free(l->sessions);
     for (size_t i = 0; i < l->n_tokens; i++)
         free(l->tokens[i].departures);
@@ -269,24 +269,24 @@ static void session_over(struct world *w, const struct lock_effect *e, uint64_t 
                    (unsigned long long)s->deadline_ns);
 }
 
-struct told *told_at(struct ledger *l, uint64_t session_id, uint64_t seq)
+struct request_record *ledger_request(struct ledger *l, uint64_t session_id, uint64_t seq)
 {
     struct session_record *s = session_at(l, session_id);
     if (s == NULL || seq == 0)
         return NULL;
-    if (seq >= s->n_told) {
+    if (seq >= s->n_requests) {
         size_t n = (size_t)seq * 2 + 16;
-        s->told = xrealloc(s->told, n * sizeof *s->told);
-        memset(s->told + s->n_told, 0, (n - s->n_told) * sizeof *s->told);
-        s->n_told = n;
+        s->requests = xrealloc(s->requests, n * sizeof *s->requests);
+        memset(s->requests + s->n_requests, 0, (n - s->n_requests) * sizeof *s->requests);
+        s->n_requests = n;
     }
-    return &s->told[seq];
+    return &s->requests[seq];
 }
 
 /* Record the outcome of a queued request. */
 static void decided(struct world *w, const struct lock_effect *e, enum lock_code code)
 {
-    struct told *t = e->waited ? told_at(w->ledger, e->session_id, e->seq) : NULL;
+    struct request_record *t = e->waited ? ledger_request(w->ledger, e->session_id, e->seq) : NULL;
     if (t == NULL)
         return;
     if (t->code != LOCK_QUEUED)
@@ -308,10 +308,10 @@ static void wait_lease_used(struct world *w, const struct lock_command *c, uint6
 static void ticket_queued(struct world *w, const struct lock_command *c, uint64_t session_id)
 {
     wait_lease_used(w, c, session_id);
-    struct told *t = told_at(w->ledger, session_id, c->ticket);
+    struct request_record *t = ledger_request(w->ledger, session_id, c->ticket);
     if (t->code == LOCK_QUEUED)
         world_fail(w, "ticket %llu is queued twice", (unsigned long long)c->ticket);
-    *t = (struct told){.code = LOCK_QUEUED, .confirms = true};
+    *t = (struct request_record){.code = LOCK_QUEUED, .confirms = true};
 }
 
 /* A waiter of a wait lease keeps its place until its client gives up or the wait lease expires. */
@@ -328,7 +328,8 @@ refusal_check(struct world *w, const struct lock_command *c, const struct lock_e
 /* A waiter may be dead, so its grant must not delay the next waiter beyond its session's deadline. */
 static void unconfirmed_grant_check(struct world *w, const struct lock_effect *e)
 {
-    const struct told *t = e->waited ? told_at(w->ledger, e->session_id, e->seq) : NULL;
+    const struct request_record *t =
+        e->waited ? ledger_request(w->ledger, e->session_id, e->seq) : NULL;
     if (t != NULL && t->confirms &&
         e->deadline_ns > w->ledger->last_stamp_ns + LOCK_TTL_MS_MIN * MS &&
         e->deadline_ns > session_at(w->ledger, e->session_id)->deadline_ns)
@@ -353,10 +354,10 @@ static void reported_grant_check(struct world *w, const struct lock_effect *e)
 
 /* A retry must get the original result, unless the granted hold has since ended. A POSIX lock
  * that was merged into another of its owner has not ended. */
-static bool is_told_again(struct ledger *l,
-                          const struct lock_command *c,
-                          const struct told *t,
-                          const struct lock_result *r)
+static bool is_same_result(struct ledger *l,
+                           const struct lock_command *c,
+                           const struct request_record *t,
+                           const struct lock_result *r)
 {
     if (c->op == LOCK_OP_CANCEL && c->cancel_seq == 0)
         return true; /* It revokes a change, and the client ignores its result. */
@@ -377,7 +378,7 @@ static bool is_told_again(struct ledger *l,
 static void
 request_check(struct world *w, const struct lock_command *c, const struct lock_result *r)
 {
-    struct told *t = told_at(w->ledger, c->session_id, c->seq);
+    struct request_record *t = ledger_request(w->ledger, c->session_id, c->seq);
     if (t == NULL || r->code == LOCK_STALE_SEQ || r->code == LOCK_NO_SESSION ||
         r->code == LOCK_EARLY)
         return; /* Not executed. */
@@ -389,7 +390,7 @@ request_check(struct world *w, const struct lock_command *c, const struct lock_r
         t->confirms = (c->flags & LOCK_F_CONFIRM) != 0;
         t->code = r->code;
         t->token = r->token;
-    } else if (!t->executed || !is_told_again(w->ledger, c, t, r)) {
+    } else if (!t->executed || !is_same_result(w->ledger, c, t, r)) {
         world_fail(w, "request %llu of session %llu returned %s, token %llu, and now %s, %llu",
                    (unsigned long long)c->seq, (unsigned long long)c->session_id,
                    lock_code_name(t->code), (unsigned long long)t->token, lock_code_name(r->code),

@@ -11,7 +11,7 @@
 #include "tests/sim/sim.h"
 
 /* A request of a session, by its number. */
-struct told {
+struct request_record {
     bool executed;
     enum lock_code code;
     uint64_t token;
@@ -29,12 +29,12 @@ struct told {
 struct session_record {
     uint64_t id; /* 0 = no session has this number. */
     uint64_t deadline_ns;
-    uint64_t wait_ttl_ms;  /* 0 unless it is a wait lease. */
-    struct mount *mount;   /* NULL if another kind of client has opened it. */
-    uint64_t broken_index; /* Where another client last ended one of its session holds. */
-    uint64_t lapsed_index; /* Where it last expired. */
-    struct told *told;
-    size_t n_told;
+    uint64_t wait_ttl_ms;            /* 0 unless it is a wait lease. */
+    struct mount *mount;             /* NULL if another kind of client has opened it. */
+    uint64_t broken_index;           /* Where another client last ended one of its session holds. */
+    uint64_t lapsed_index;           /* Where it last expired. */
+    struct request_record *requests; /* Indexed by sequence number. */
+    size_t n_requests;
 };
 
 struct departure {
@@ -80,7 +80,7 @@ struct ledger {
 
 /* Return the record of a request, which is all zeros on first use, or NULL if the session is
  * unknown or `seq` is 0.  A later call for a new request of the session can move the record. */
-struct told *told_at(struct ledger *l, uint64_t session_id, uint64_t seq);
+struct request_record *ledger_request(struct ledger *l, uint64_t session_id, uint64_t seq);
 
 /* ---- grant_order.c ---- */
 /* In each function, `t` is the table after the whole command. */
