@@ -29,14 +29,14 @@ static uint64_t disk_latency_ns(struct node *n)
 void disk_submit(struct node *n,
                  enum disk_op_type type,
                  const struct replica_write *w,
-                 struct sim_image *image)
+                 struct sim_snapshot *snapshot)
 {
     if (n->n_ops == n->n_ops_alloc) {
         n->n_ops_alloc = n->n_ops_alloc == 0 ? 16 : n->n_ops_alloc * 2;
         n->ops = xrealloc(n->ops, n->n_ops_alloc * sizeof *n->ops);
     }
     struct disk_op *op = &n->ops[n->n_ops];
-    *op = (struct disk_op){.type = type, .image = image};
+    *op = (struct disk_op){.type = type, .snapshot = snapshot};
     if (w != NULL) {
         op->write = *w;
         op->entries =
@@ -88,9 +88,9 @@ static void disk_entries_drop(struct disk *d, size_t from, size_t n)
 static void disk_append(struct node *n, const struct replica_entry *e)
 {
     struct disk *d = &n->disk;
-    uint64_t last = d->n > 0           ? d->entries[d->n - 1].index
-                    : d->image != NULL ? d->image->ident.index
-                                       : 0;
+    uint64_t last = d->n > 0              ? d->entries[d->n - 1].index
+                    : d->snapshot != NULL ? d->snapshot->info.index
+                                          : 0;
     if (e->index != last + 1)
         world_fail(n->world, "node %u writes entry %llu behind %llu", n->number + 1,
                    (unsigned long long)e->index, (unsigned long long)last);
@@ -107,7 +107,7 @@ static void disk_append(struct node *n, const struct replica_entry *e)
 void disk_revert(struct node *n, size_t n_entries)
 {
     struct disk *d = &n->disk;
-    uint64_t kept_index = d->image != NULL ? d->image->ident.index : 1;
+    uint64_t kept_index = d->snapshot != NULL ? d->snapshot->info.index : 1;
     for (; n_entries > 0 && d->n > 0 && d->entries[d->n - 1].index > kept_index; n_entries--)
         disk_entries_drop(d, d->n - 1, 1);
 }
@@ -151,9 +151,9 @@ static void disk_write(struct node *n, const struct disk_op *op)
 static void disk_image(struct node *n, struct disk_op *op)
 {
     struct disk *d = &n->disk;
-    sim_image_unref(d->image);
-    d->image = op->image;
-    op->image = NULL;
+    sim_snapshot_unref(d->snapshot);
+    d->snapshot = op->snapshot;
+    op->snapshot = NULL;
     if (op->type == DISK_INSTALL)
         disk_entries_drop(d, 0, d->n);
 }
@@ -170,7 +170,7 @@ static void disk_commit(struct node *n, struct disk_op *op)
 static void disk_op_free(struct disk_op *op)
 {
     free(op->entries);
-    sim_image_unref(op->image);
+    sim_snapshot_unref(op->snapshot);
 }
 
 static void disk_report_image(struct node *n, enum disk_op_type type, uint64_t index)
@@ -180,12 +180,12 @@ static void disk_report_image(struct node *n, enum disk_op_type type, uint64_t i
         replica_snapshot_taken(n->replica, now_ns, index, true);
         return;
     }
-    struct lock_table *t = sim_image_load(n->disk.image);
+    struct lock_table *t = sim_snapshot_restore(n->disk.snapshot);
     if (t == NULL) {
         world_fail(n->world, "an image can't be restored");
         return;
     }
-    sim_image_unref(n->incoming);
+    sim_snapshot_unref(n->incoming);
     n->incoming = NULL;
     replica_snapshot_installed(n->replica, now_ns, t);
     serve_installed(n->serve, replica_view(n->replica).applied_index);
@@ -208,7 +208,7 @@ void disk_event(struct node *n)
         struct disk_op op = n->ops[0];
         if (op.fails && op.type == DISK_SNAPSHOT) {
             memmove(n->ops, n->ops + 1, --n->n_ops * sizeof *n->ops);
-            replica_snapshot_taken(n->replica, node_clock_ns(n), op.image->ident.index, false);
+            replica_snapshot_taken(n->replica, node_clock_ns(n), op.snapshot->info.index, false);
             disk_op_free(&op);
             continue;
         }
@@ -223,7 +223,7 @@ void disk_event(struct node *n)
         enum disk_op_type type = op.type;
         if (type == DISK_WRITE)
             ticket = op.write.ticket;
-        uint64_t index = type == DISK_WRITE ? 0 : n->disk.image->ident.index;
+        uint64_t index = type == DISK_WRITE ? 0 : n->disk.snapshot->info.index;
         disk_op_free(&op);
         if (type == DISK_WRITE)
             continue;
@@ -267,7 +267,7 @@ void disk_free(struct node *n)
     free(n->ops);
     disk_entries_drop(&n->disk, 0, n->disk.n);
     free(n->disk.entries);
-    sim_image_unref(n->disk.image);
+    sim_snapshot_unref(n->disk.snapshot);
 }
 
 /* A forgotten term or vote breaks an election only after a rare crash, so check each response. */
@@ -296,7 +296,7 @@ bool disk_is_sound(const struct node *n)
         if (entry_sum(&d->entries[i]) != d->entries[i].sum)
             return false;
     }
-    return d->image == NULL || sim_image_sum(d->image) == d->image->sum;
+    return d->snapshot == NULL || sim_snapshot_checksum(d->snapshot) == d->snapshot->checksum;
 }
 
 static void rot_bytes(struct world *w, void *data, size_t size)
@@ -360,10 +360,11 @@ void disk_rot(struct node *n)
     struct disk *d = &n->disk;
     w->n_rotten++;
     world_trace(w, "node %u: its disk rots", n->number + 1);
-    if (d->image != NULL && world_chance(w, 400)) {
-        struct sim_image *copy = sim_image_copy(d->image); /* Other nodes may share the original. */
-        sim_image_unref(d->image);
-        d->image = copy;
+    if (d->snapshot != NULL && world_chance(w, 400)) {
+        struct sim_snapshot *copy =
+            sim_snapshot_copy(d->snapshot); /* Other nodes may share the original. */
+        sim_snapshot_unref(d->snapshot);
+        d->snapshot = copy;
         rot_row(w, &copy->rows[world_below(w, copy->n_rows)]);
     } else if (d->n > 0 && world_chance(w, 900)) {
         struct disk_entry *e = &d->entries[world_below(w, d->n)];

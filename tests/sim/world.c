@@ -260,7 +260,7 @@ static void event_free(struct event *e)
 
 static void event_done(struct world *w, struct event *e)
 {
-    sim_image_unref(e->image);
+    sim_snapshot_unref(e->snapshot);
     if (SANITIZED_ADDRESS) { /* Let AddressSanitizer detect a use after free. */
         event_free(e);
         return;
