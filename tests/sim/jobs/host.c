@@ -151,7 +151,7 @@ void sim_jobs_think(struct mount *m, unsigned slot)
     }
     j = m->jobs->slots[slot];
     if (j != NULL && !sim_job_has_exited(j)) {
-        program_think(j);
+        program_step(j);
     } else if (!world_is_quiet(w) && m->site.level >= LOCK_LEVEL_PINS) {
         j = m->jobs->slots[slot] = xcalloc(1, sizeof *j);
         j->mount = m;

@@ -94,10 +94,13 @@ static inline bool sim_job_has_exited(const struct sim_job *j)
 
 /* ---- program.c ---- */
 
+/* Choose the locks of a new job, fork its first processes, and request the first lock. */
 void program_start(struct sim_job *j);
-void program_think(struct sim_job *j);
+/* Let the job take one random action, or none. */
+void program_step(struct sim_job *j);
 /* React to the first SIGTERM. */
 void program_on_term(struct task *t);
+/* Record the exit of a process.  If it is the helper, let the holder continue. */
 void program_on_exit(struct task *t);
 
 /* ---- leave.c ---- */
