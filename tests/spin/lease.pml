@@ -2,8 +2,8 @@
  * changes.
  *
  * It covers the leader's timestamps and ticks (raftstore/replica/replica_propose.c); expiry, the
- * queue and results kept for retries (raftstore/lock/grant/expire.c, grant_waiting.c, results.c); and
- * the client's deadlines (raftstore/client/deadline.c, command.c, lease.c).
+ * queue and results kept for retries (raftstore/lock/grant/expire.c, grant/grant_waiting.c,
+ * record/results.c); and the client's deadlines (raftstore/client/deadline.c, command.c, lease.c).
  *
  * tick() is one unit of real time. All times are relative, so that infinite runs have finitely
  * many states. Cluster times are relative to the last applied entry while the leader can still

@@ -1,8 +1,8 @@
 /* Models session keepalives, loss at the local deadline, courtesy holds and resumption. There
  * are two clients with one session each, one session-bound lock, a queue and leader changes.
  *
- * It covers raftstore/lock/grant/session.c (alive, lapsed, ended; eviction), acquire.c and
- * grant_waiting.c; raftstore/client/session.c (local deadline, loss, resumption); and
+ * It covers raftstore/lock/grant/session.c (alive, lapsed, ended; eviction), command/acquire.c and
+ * grant/grant_waiting.c; raftstore/client/session.c (local deadline, loss, resumption); and
  * fs/loss/lock_lost.c with lost=freeze, which relies on a hold again after its session resumes.
  * Without that option a loss is final, which allows fewer behaviours. Each command executes once
  * here; lease.pml checks deduplication.
