@@ -1,7 +1,7 @@
 #include "fs/control/control_internal.h"
 
 #include "fs/attr/attr.h"
-#include "fs/command/root_getattr.h"
+#include "fs/cache/root_getattr.h"
 #include "fs/fuse/fuse_request.h"
 #include "fs/fuse/reply.h"
 #include "fs/loss/lost_walk.h"

@@ -7,8 +7,8 @@
  *
  * Refreshing stops during an outage, and while a read takes half a period or more.  Nothing here is
  * saved for a restarted daemon. */
-#ifndef HOLDFAST_FS_COMMAND_DIR_REFRESH_H
-#define HOLDFAST_FS_COMMAND_DIR_REFRESH_H
+#ifndef HOLDFAST_FS_CACHE_DIR_REFRESH_H
+#define HOLDFAST_FS_CACHE_DIR_REFRESH_H
 
 #include "fs/core/fs.h"
 

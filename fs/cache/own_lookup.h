@@ -7,8 +7,8 @@
  * then asks the cluster too.  Only the holder's EEXIST for its own lease can thus be outdated.
  *
  * A lease that is open on this mount is always looked up in the cluster. */
-#ifndef HOLDFAST_FS_COMMAND_OWN_LOOKUP_H
-#define HOLDFAST_FS_COMMAND_OWN_LOOKUP_H
+#ifndef HOLDFAST_FS_CACHE_OWN_LOOKUP_H
+#define HOLDFAST_FS_CACHE_OWN_LOOKUP_H
 
 #include "fs/core/fs.h"
 

@@ -4,8 +4,8 @@
  * for every directory. While no leader responds, the cached attributes are returned instead. They
  * may be stale and must not grant access, so the next LOOKUP in the root revalidates them first. If
  * they have changed, that lookup fails with ESTALE and the kernel resolves the path again. */
-#ifndef HOLDFAST_FS_COMMAND_ROOT_GETATTR_H
-#define HOLDFAST_FS_COMMAND_ROOT_GETATTR_H
+#ifndef HOLDFAST_FS_CACHE_ROOT_GETATTR_H
+#define HOLDFAST_FS_CACHE_ROOT_GETATTR_H
 
 #include "fs/fuse/fuse_request.h"
 

@@ -1,4 +1,4 @@
-#include "fs/command/own_lookup.h"
+#include "fs/cache/own_lookup.h"
 
 #include "fs/file/dir_handle.h"
 

@@ -1,8 +1,8 @@
-#include "fs/command/root_getattr.h"
+#include "fs/cache/root_getattr.h"
 
 #include "fs/attr/attr.h"
+#include "fs/cache/dir_refresh.h"
 #include "fs/cluster/cluster_rpc.h"
-#include "fs/command/dir_refresh.h"
 #include "fs/loss/lock_lost.h"
 #include "raftstore/base/buf.h"
 
