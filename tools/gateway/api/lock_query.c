@@ -4,6 +4,7 @@
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/codec/json_write.h"
 #include "tools/gateway/codec/owner_id.h"
+#include "tools/gateway/codec/percent.h"
 #include "tools/gateway/codec/query_string.h"
 #include "tools/gateway/http/upkeep.h"
 

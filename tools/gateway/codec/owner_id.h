@@ -31,13 +31,4 @@ bool owner_same_id(struct bytes owner, struct bytes other);
 /* Return true if the owner string consists of this subject and an untruncated owner_id. */
 bool owner_is_of(struct bytes owner, struct bytes subject);
 
-/* Append `in`, percent-encoding every byte except letters, digits, `-._!$&'()*+,;=:@|` and the
- * bytes in `also`. */
-void percent_add(struct buf *out, struct bytes in, const char *also);
-
-/* Percent-decode `in` and append the result.
- *
- * Return: 0, or -EINVAL if a '%' is not followed by two hexadecimal digits. */
-int percent_decode(struct buf *out, struct bytes in);
-
 #endif
