@@ -72,6 +72,12 @@ void buf_add(struct buf *b, const void *data, size_t size)
     b->size += size;
 }
 
+void buf_set(struct buf *b, struct bytes content)
+{
+    b->size = 0;
+    buf_add(b, content.data, content.size);
+}
+
 void buf_vprintf(struct buf *b, const char *format, va_list args)
 {
     size_t room = 128; /* Size for the first attempt; enough for nearly every line. */

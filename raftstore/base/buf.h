@@ -33,6 +33,9 @@ uint8_t *buf_reserve(struct buf *b, size_t size);
 /* Append bytes. */
 void buf_add(struct buf *b, const void *data, size_t size);
 
+/* Replace the contents with a copy of `content`, which must not point into the buffer. */
+void buf_set(struct buf *b, struct bytes content);
+
 /* Append formatted text, without its NUL. */
 void buf_printf(struct buf *b, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void buf_vprintf(struct buf *b, const char *format, va_list args)

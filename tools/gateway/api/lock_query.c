@@ -10,12 +10,6 @@
 
 #include <string.h>
 
-void buf_set(struct buf *b, struct bytes content)
-{
-    b->size = 0;
-    buf_add(b, content.data, content.size);
-}
-
 void add_owner(struct buf *o, struct bytes owner)
 {
     struct buf text = BUF_INIT;

@@ -64,8 +64,6 @@ int query_own(const struct http_request *request,
  * holds. */
 const Hf__Node *reply_lock(const struct client_reply *reply);
 
-void buf_set(struct buf *b, struct bytes content);
-
 /* Return the named metric of a status response, or `absent` if the node does not report it. */
 uint64_t node_status_metric(const Hf__Status *status, const char *name, uint64_t absent);
 
