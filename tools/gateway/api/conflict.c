@@ -1,7 +1,7 @@
 #include "tools/gateway/api/conflict.h"
 
 #include "tools/gateway/api/blocker.h"
-#include "tools/gateway/api/lock_query.h"
+#include "tools/gateway/api/hold_json.h"
 #include "tools/gateway/codec/json_write.h"
 
 void conflict_respond(struct http_request *request, const struct conflict *t)

@@ -2,7 +2,7 @@
 
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
-#include "tools/gateway/api/lock_query.h"
+#include "tools/gateway/api/hold_json.h"
 #include "tools/gateway/codec/json_write.h"
 
 const char *event_name(const Hf__Event *e)

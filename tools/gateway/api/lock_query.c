@@ -2,92 +2,7 @@
 
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
-#include "tools/gateway/codec/json_write.h"
-#include "tools/gateway/codec/owner_id.h"
-#include "tools/gateway/codec/percent.h"
 #include "tools/gateway/codec/query_string.h"
-#include "tools/gateway/http/upkeep.h"
-
-#include <string.h>
-
-void add_owner(struct buf *o, struct bytes owner)
-{
-    struct buf text = BUF_INIT;
-    owner_show(owner, &text);
-    if (owner.size > 0)
-        json_add_bytes(o, "owner_id", buf_bytes(&text));
-    else
-        json_add_null(o, "owner_id");
-    buf_deinit(&text);
-}
-
-bool add_subject(struct buf *o, struct bytes owner)
-{
-    static const char prefix[] = "http/"; /* The format is described in codec/owner_id.h. */
-    const size_t n_prefix = sizeof prefix - 1;
-    if (owner.size < n_prefix || memcmp(owner.data, prefix, n_prefix) != 0)
-        return false;
-    const char *begin = (const char *)owner.data + n_prefix;
-    const char *end = memchr(begin, '/', owner.size - n_prefix);
-    if (end == NULL || end != memrchr(begin, '/', owner.size - n_prefix))
-        return false;
-    struct buf subject = BUF_INIT;
-    if (percent_decode(&subject, bytes_of(begin, (size_t)(end - begin))) == 0 && subject.size > 0)
-        json_add_bytes(o, "subject", buf_bytes(&subject));
-    buf_deinit(&subject);
-    return true;
-}
-
-void add_expiry(struct buf *o, const struct gateway *gw, uint64_t deadline_ns)
-{
-    uint64_t boot_ns = deadline_ns != 0 ? client_deadline_boot_ns(gw->client, deadline_ns) : 0;
-    if (boot_ns != 0)
-        json_add_deadline(o, "expires_at", boot_ns);
-    else
-        json_add_null(o, "expires_at");
-}
-
-uint64_t hold_deadline_ns(const Hf__Hold *h)
-{
-    return h->session_bound ? 0 : h->deadline_ns;
-}
-
-bool hold_excludes(const Hf__Hold *h, uint32_t mode, uint32_t limit)
-{
-    if (h->lapsed || (limit != 0 && h->limit != 0))
-        return false;
-    return mode == LOCK_EXCLUSIVE || h->mode == LOCK_EXCLUSIVE;
-}
-
-bool add_validity(struct buf *o, const struct http_request *request, uint64_t deadline_boot_ns)
-{
-    uint64_t now = upkeep_send_time_ns(request);
-    /* Treat a lease with under 1 ms left as expired, because the response counts milliseconds. */
-    if (deadline_boot_ns < now + NS_PER_MS)
-        return false;
-    uint64_t left = deadline_boot_ns - now;
-    uint64_t passed = now - request->boot_ns;
-    /* Compute how long the lease lasts, counted from the arrival of the HTTP request.  Subtract
-     * 1/128 of the elapsed time, because the client's clock may run slower than the gateway's. */
-    uint64_t from_request = left + passed - passed / 128;
-    json_add_deadline(o, "expires_at", now + left);
-    json_add_u64(o, "expires_in_ms", left / NS_PER_MS);
-    json_add_u64(o, "expires_from_request_ms", from_request / NS_PER_MS);
-    return true;
-}
-
-uint64_t wait_left_ms(uint64_t end_boot_ns)
-{
-    uint64_t now = clock_boot_ns(clock_system());
-    return end_boot_ns > now ? (end_boot_ns - now + NS_PER_MS - 1) / NS_PER_MS : 0;
-}
-
-void respond_lease_expired(struct http_request *request)
-{
-    problem_respond(request, &PROBLEM_NO_MAJORITY,
-                    "the lease may have expired before the cluster's response arrived: retry, "
-                    "possibly with a longer ttl");
-}
 
 Hf__Query query_for_clients(const struct gateway *gw, Hf__Query__What what)
 {
@@ -135,10 +50,14 @@ const Hf__Node *reply_lock(const struct client_reply *reply)
     return q != NULL && q->n_nodes == 1 && q->nodes[0]->n_holds > 0 ? q->nodes[0] : NULL;
 }
 
-uint64_t node_status_metric(const Hf__Status *status, const char *name, uint64_t absent)
+uint64_t hold_deadline_ns(const Hf__Hold *h)
 {
-    for (size_t i = 0; i < status->n_metrics; i++)
-        if (strcmp(status->metrics[i]->name, name) == 0)
-            return status->metrics[i]->value;
-    return absent;
+    return h->session_bound ? 0 : h->deadline_ns;
+}
+
+bool hold_excludes(const Hf__Hold *h, uint32_t mode, uint32_t limit)
+{
+    if (h->lapsed || (limit != 0 && h->limit != 0))
+        return false;
+    return mode == LOCK_EXCLUSIVE || h->mode == LOCK_EXCLUSIVE;
 }

@@ -1,9 +1,9 @@
 #include "tools/gateway/api/node_probe.h"
 
 #include "raftstore/base/version.h"
-#include "tools/gateway/api/lock_query.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #define TIMEOUT_MS 2000u
 
@@ -22,6 +22,15 @@ struct node_probe *node_probe_new(struct gateway *gw, const char *address)
     if (address[0] == '\0' || client_new(&config, &p->client) < 0)
         p->client = NULL;
     return p;
+}
+
+/* Return the named metric of a status response, or `absent` if the node does not report it. */
+static uint64_t node_status_metric(const Hf__Status *status, const char *name, uint64_t absent)
+{
+    for (size_t i = 0; i < status->n_metrics; i++)
+        if (strcmp(status->metrics[i]->name, name) == 0)
+            return status->metrics[i]->value;
+    return absent;
 }
 
 static void on_status(void *arg, const struct client_reply *reply)

@@ -6,6 +6,7 @@
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/blocker.h"
 #include "tools/gateway/api/handlers.h"
+#include "tools/gateway/api/hold_json.h"
 #include "tools/gateway/api/lock_query.h"
 #include "tools/gateway/codec/json_write.h"
 #include "tools/gateway/codec/query_string.h"

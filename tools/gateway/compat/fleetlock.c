@@ -13,7 +13,6 @@
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/acquire.h"
 #include "tools/gateway/api/handlers.h"
-#include "tools/gateway/api/lock_query.h"
 #include "tools/gateway/api/renew_release.h"
 #include "tools/gateway/codec/json_write.h"
 #include "tools/gateway/codec/lock_id.h"

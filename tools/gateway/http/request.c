@@ -147,3 +147,9 @@ void request_respond_stream(struct http_request *request,
     respond(request, 200, type,
             MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, 4096, reader, arg, end));
 }
+
+uint64_t wait_left_ms(uint64_t end_boot_ns)
+{
+    uint64_t now = clock_boot_ns(clock_system());
+    return end_boot_ns > now ? (end_boot_ns - now + NS_PER_MS - 1) / NS_PER_MS : 0;
+}

@@ -158,4 +158,7 @@ void problem_respond_json(struct http_request *request,
 /* Respond with the problem document for a negative errno from the client library. */
 void problem_respond_errno(struct http_request *request, int status);
 
+/* Return the milliseconds until a request's deadline, rounded up, or 0 if it has passed. */
+uint64_t wait_left_ms(uint64_t end_boot_ns);
+
 #endif
