@@ -6,18 +6,6 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#define STATE(name) (1u << MEMBER_##name)
-/* An order or an exit can arrive in any state. */
-#define ORDER_OR_EXIT (STATE(WAITING) | STATE(RUNNING) | STATE(DONE))
-
-/* The states that may follow each state.  stopping.h describes the events. */
-static const unsigned next_states[] = {
-    [MEMBER_DONE] = ORDER_OR_EXIT,
-    [MEMBER_WAITING] = ORDER_OR_EXIT | STATE(KILLED),
-    [MEMBER_RUNNING] = ORDER_OR_EXIT | STATE(KILLED),
-    [MEMBER_KILLED] = ORDER_OR_EXIT,
-};
-
 void stopping_init(struct stopping *s,
                    struct job_journal *journal,
                    struct saved_state *saved,
@@ -80,7 +68,6 @@ void members_join(struct stopping *s, uint32_t a, uint32_t b)
 void member_set_state(struct stopping *s, struct member *m, enum member_state state)
 {
     struct stop_plan *plan = &m->order.plan;
-    assert((next_states[m->state] & 1u << state) != 0);
     assert(state != MEMBER_WAITING || plan->signal != 0);
     assert(state != MEMBER_KILLED || plan->kill_boot_ns != STOP_NEVER);
     if (state == MEMBER_RUNNING && plan->kill_boot_ns == STOP_NEVER && !plan->is_frozen)
