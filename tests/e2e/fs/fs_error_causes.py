@@ -258,7 +258,7 @@ def test_read_of_a_holder_follows_a_concurrent_rename_of_its_lock():
         a, b = race.hosts()
         fd = lock_through_ended_lease(a, b)
         rename = race.gate.start_applied(os.rename, a.path("data"), a.path("moved"))
-        race.gate.hold(QUERY)
+        race.gate.hold_queries(a.lock_name("data"))
         read = Call(os.pread, fd, 100, 0)
         wait_for(race.gate.held_requests)
         race.gate.open()  # The response of the rename arrives while the query is still held.

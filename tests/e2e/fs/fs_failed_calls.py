@@ -8,7 +8,7 @@ import time
 
 from blocking_calls import Call, waits
 from cluster import wait_for
-from gate import COMMAND, QUERY
+from gate import COMMAND
 from mountlib import fails
 from races import (CHANGES, WINDOW_S, attempt, check_all, create_exclusively, handled_signal, outcome, populate, racing,
                    run_concurrently, snapshot, syscall)
@@ -195,7 +195,7 @@ def test_unlink_removes_one_file_when_a_symlink_in_its_path_is_switched():
             b.create(color + "/lock")
             os.symlink(a.path(color), os.path.join(a.mount.base, color))
         current = os.path.join(a.mount.base, "blue")
-        race.gate.hold(QUERY)
+        race.gate.hold_queries(a.lock_name("blue"))  # The kernel has then followed the symlink.
         thread = Call(os.unlink, current + "/lock")
         wait_for(race.gate.held_requests)
         os.rename(os.path.join(a.mount.base, "green"), current)

@@ -5,9 +5,8 @@ import struct
 
 from blocking_calls import Call
 from cluster import wait_for
-from gate import QUERY
 from old_level import OldLevelGate
-from races import outcome, racing
+from races import TOKEN, outcome, racing
 from wire import decode, field, one
 
 OPTIONS = None
@@ -41,7 +40,7 @@ def test_grant_that_is_broken_during_the_check_is_not_reported():
         a, b = race.hosts()
         b.write("data", b"text")
         fd = a.open("data")
-        race.gate.hold(QUERY)
+        race.gate.hold_queries(what=TOKEN)
         lock = Call(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         wait_for(race.gate.held_requests)
         race.gate.pause_events()

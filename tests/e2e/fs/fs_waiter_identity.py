@@ -7,7 +7,6 @@ import subprocess
 from blocking_calls import Call
 from cluster import wait_for
 from daemon_crash import kill
-from gate import QUERY
 from mountlib import Helper
 from other_users import OTHER_USER, USER, as_user
 from races import EXCL, WINDOW_S, attempt, check_all, outcome, racing, snapshot
@@ -184,7 +183,7 @@ def check_grant_on_another_file(use_other_file):
         waiter = race.queue(fcntl.lockf, fd, fcntl.LOCK_EX, 1, 0)
         rename_away(b)
         fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 1)
-        race.gate.hold(QUERY)
+        race.gate.hold_queries(a.lock_name("job"))
         b.close(old)
         wait_for(race.gate.held_requests)
         race.gate.hold()
@@ -225,7 +224,7 @@ def test_owner_ignores_a_grant_on_another_file_at_its_former_path():
         if crashes:
             kill(race.mounts[0])
             a.names()
-        race.gate.hold(QUERY)
+        race.gate.hold_queries(a.lock_name("old/job"))
         b.close(old)
         wait_for(race.gate.held_requests)
         race.gate.hold()
@@ -278,7 +277,7 @@ def test_late_check_of_a_grant_keeps_another_threads_lock_on_a_renamed_file():
         a.open("job")  # With a second descriptor, the mount checks where the waiter's grant is.
         waiter = race.queue(fcntl.lockf, fd, fcntl.LOCK_EX)
         os.write(remote, b"text")
-        race.gate.hold(QUERY)
+        race.gate.hold_queries(a.lock_name("job"))
         fcntl.lockf(remote, fcntl.LOCK_UN)
         wait_for(race.gate.held_requests)
         race.gate.hold()
@@ -378,9 +377,9 @@ def write_while_vacated(race, host, fd, data, command, restarts=False):
     """Write to "job" while another process's lease leaves that name through a shell command."""
     with Helper(stranger=True) as lessee:
         lessee.ok(f"cd {host.path('')}; set -C; : >job")
-        race.gate.hold(QUERY)
+        race.gate.hold_queries(host.lock_name("job"))
         writer = Call(os.write, fd, data)
-        wait_for(lambda: any(host.lock_name("job").encode() in request[3] for request in race.gate.requests))
+        wait_for(race.gate.held_requests)
         race.gate.hold()
         lessee.ok(command)
         if restarts:

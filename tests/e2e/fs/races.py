@@ -19,7 +19,7 @@ from two_hosts import Host
 from wire import Client, decode, one
 
 HELLO = 2  # Field of ClientFrame.
-SESSIONS = 4  # Value of Query.what.
+SHOW, SESSIONS, TOKEN = 1, 4, 8  # Values of Query.what.
 GATED_HOST = "gated"
 PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT = 17, 0x4206, 0x4207
 # The time that a test leaves for an incorrect event.  On a slow host the test can miss a bug, but it does not fail.
@@ -42,7 +42,7 @@ class RequestGate(Gate):
         self.partial = {}  # The incomplete frame of each socket.
         self.links = []
         self.is_partitioned = False
-        self.held_kinds = set()
+        self.held_kinds = set()  # COMMAND, QUERY, or the (Query.what, path) of specific queries.
         self.holds_queries_after_command = False
         self.requests = []  # (identity, link, request ID, frame) of the held requests.
         self.unanswered = set()  # (link, request ID) of the delivered requests.
@@ -83,7 +83,9 @@ class RequestGate(Gate):
             if self.holds_queries_after_command:
                 self.held_kinds.add(QUERY)
         elif QUERY in message:
-            kind, identity = QUERY, (link, one(message, 1))
+            query = decode(one(message, QUERY))
+            subject = one(query, 1), one(query, 2, b"")
+            kind, identity = subject if subject in self.held_kinds else QUERY, (link, one(message, 1))
         else:
             return True
         if kind not in self.held_kinds and identity not in self.held_requests():
@@ -99,6 +101,12 @@ class RequestGate(Gate):
         with self.mutex:
             self.held_kinds = set(kinds)
             self.holds_queries_after_command = False
+
+    def hold_queries(self, path="", what=SHOW):
+        """Like hold(), but hold only the queries of one type for one path.
+
+        A test that waits for a held query needs this, because the mount can send an unrelated query first."""
+        self.hold((what, path.encode()))
 
     def deliver(self, *kinds):
         """Send the held requests and wait for the node's responses.  Then hold only requests of these kinds."""
