@@ -147,10 +147,7 @@ def slashes_are_not_encoded(t):
 
 def watch_reports_a_wrong_url(t):
     for url, prefix in ((f"{url_of(t.gateway)}/wrong", False), (f"{start_web_server(t)}/other", True)):
-        # After a timeout on a busy host, a watch reports an outage instead.
-        for _ in range(3):
-            if not (line := t.start(url, op="watch", prefix=prefix).expect("")).startswith("state"):
-                break
+        line = t.start(url, op="watch", prefix=prefix).expect("")
         check(line.startswith("error") and "error unavailable" not in line, f"a watch at {url} printed {line!r}")
 
 

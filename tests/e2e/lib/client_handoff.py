@@ -7,12 +7,13 @@ from typing import Any
 
 from client_drivers import LIMIT_S
 from client_scenarios import Trial
-from cluster import Failed, check, equal
+from cluster import check, equal
 from faulty_proxy import Document, FaultyProxy
 from gateway import read_answer, request
 
 TTL = 30  # The default of the clients, and the longest wait lease.
-ATTEMPT_S = 1  # With that TTL, a client repeats a waiter's request that takes longer.
+# A client repeats a waiter's request after a second, or after twice the time of its previous request if that is longer.
+LATENCY_S = 2
 
 Reply = tuple[int, dict[str, Any]] | None
 Forward = Callable[[], Reply]
@@ -22,18 +23,19 @@ Fault = Callable[[str, dict[str, Any], Forward], Reply]
 class Handoff:
     """The rival releases its lock while the driver's poll is open at the gateway.
 
-    on_grant: Runs before the proxy passes that poll's response on, and returns false to drop the response.
-    fault:    Handles the other requests, given the operation, the body and a function that forwards the request.
-    polls:    The number of earlier polls, which `fault` handles."""
+    on_grant:  Runs before the proxy passes that poll's response on, and returns false to drop the response.
+    fault:     Handles the other requests, given the operation, the body and a function that forwards the request.
+    polls:     The number of earlier polls, which `fault` handles.
+    latency_s: The delay of the driver's first acquire, which has no ticket."""
 
     def __init__(self, t: Trial, on_grant: Callable[["Handoff"], bool] = lambda handoff: True,
-                 fault: Fault = lambda operation, body, forward: forward(), polls: int = 0, **job: Any) -> None:
-        self.t, self.on_grant, self.fault, self.polls = t, on_grant, fault, polls
+                 fault: Fault = lambda operation, body, forward: forward(), polls: int = 0, latency_s: float = 0,
+                 **job: Any) -> None:
+        self.t, self.on_grant, self.fault, self.polls, self.latency_s = t, on_grant, fault, polls, latency_s
         self.names = job.get("names", [t.name])
         self.response: Document  # Of the poll.  on_grant can change its header.
         self.grant: dict[str, Any] = {}  # The header as the gateway sent it.
         self.queued: list[dict[str, Any]] = []  # The acquires with a ticket that preceded the grant.
-        self.times: list[float] = []  # The arrival times of those, and of all later acquires.
         self.is_granted = False
         self.responded = threading.Event()
         for name in self.names:
@@ -44,10 +46,11 @@ class Handoff:
 
     def handle(self, operation: str, n: int, forward: Forward) -> Reply:
         body = self.proxy.bodies(operation)[n - 1]
-        if operation.startswith("acquire") and (self.is_granted or "ticket" in body):
-            self.times.append(time.monotonic())
-            if not self.is_granted:
+        if operation.startswith("acquire") and not self.is_granted:
+            if "ticket" in body:
                 self.queued.append(body)
+            else:
+                time.sleep(self.latency_s)
         elif operation == "wait" and n == self.polls + 1:
             return self.grant_during(body)
         elif operation == "wait" and n > self.polls:  # After a timeout, the next poll must not take the grant away.
@@ -83,14 +86,10 @@ class Handoff:
 def hand_off_in_one_commit(t: Trial, **options: Any) -> Handoff:
     """Return a handoff whose driver holds the lock without a confirmation.
 
-    A client must confirm after a timeout or a poll without the grant, so such a handoff is set up again."""
-    for _ in range(10):
-        handoff = Handoff(t, **options)
-        handoff.driver.held()
-        if not handoff.is_confirmed():
-            equal(handoff.driver.token, handoff.grant["token"], "the token")
-            return handoff
-        had_timeout = len(handoff.queued) > 1 or handoff.times[-1] - handoff.times[0] > ATTEMPT_S / 2
-        check(had_timeout or not handoff.grant, f"the client repeated its acquire despite the grant {handoff.grant}")
-        handoff.driver.release()
-    raise Failed("the client repeated its acquire in ten handoffs")
+    A client must confirm after a timeout.  A slow first acquire lengthens the timeout of the second."""
+    handoff = Handoff(t, latency_s=LATENCY_S, **options)
+    handoff.driver.held()
+    check(not handoff.is_confirmed(), f"the client repeated its acquire: it sent its ticket {len(handoff.queued)} "
+          f"times before the grant {handoff.grant}")
+    equal(handoff.driver.token, handoff.grant["token"], "the token")
+    return handoff

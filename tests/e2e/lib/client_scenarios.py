@@ -39,16 +39,9 @@ class Trial:
     def expire_wait(self, **job) -> tuple[Driver, str]:
         """Return a driver whose wait has ended with a busy lock, and its error.
 
-        A client reports an outage if the host stalls for a second at the end of the wait, so that result is retried."""
-        for _ in range(5):
-            driver = self.start(**job)
-            line = driver.expect("error")
-            if not line.startswith("error unavailable"):
-                break
-            driver.process.kill()
-            wait_waiters(self.gateway, self.name, 0)
-        equal(line.split()[1], "busy", f"the kind of {line!r}")
-        return driver, line
+        The caller needs a margin of real time: a client reports an outage if its last request takes over a second."""
+        driver = self.start(**job)
+        return driver, driver.expect("error busy")
 
     def own_gateway(self, *options):
         return start_gateway(self.service.cluster, self.name, (*PATIENT, *options))

@@ -10,7 +10,7 @@ waiters. The dead nodes include the leader if there are several nodes.
 - Every live waiter must be served: `flock`, `fcntl`, and a wait lease over HTTP.
 - No mount or gateway may show a dead holder, even of a name that no client requests.
 - `O_EXCL`, `mkdir`, `symlink`, `link`, `rename`, `flock`, `fcntl`, `holdfast run` and HTTP must each succeed on each
-  name without waiting. A failed attempt is repeated only if it took over 0.5 s, because a stall can end a session.
+  name without waiting. This needs a margin of real time if the test's mounts have short TTLs or timeouts.
 
 Each wait has a limit of 90 s, which only catches hangs. The simulator checks the time bounds.
 """
@@ -34,7 +34,6 @@ HOLDER_TTL_S = 5
 WAITER_TTL_S = 7  # Longer than HOLDER_TTL_S, so that a dead waiter is granted the lock.
 LONG_S = 3600
 LIMIT_S = 90  # Only catches hangs.  The simulator checks the exact bounds.
-STALL_S = 0.5  # A longer delay can exceed the short TTLs and timeouts of the test's mounts.
 OWNER = "progress"
 
 
@@ -212,18 +211,13 @@ class Survivors:
         remove(mount.path(name))
 
     def check_way(self, way, name, turn):
-        """The first attempt must succeed, unless the test's host stalls during it."""
         mount, gateway = self.mounts[turn % len(self.mounts)], self.gateways[turn % len(self.gateways)]
-        for attempt in range(3):
-            start = time.monotonic()
-            try:
-                if attempt > 0:
-                    remove(mount.path(name))
-                self.wait_until_free()  # The previous release may still be in flight.
-                return self.lock_once(way, name, mount, gateway)
-            except (OSError, Failed) as error:
-                check(attempt < 2 and STALL_S < time.monotonic() - start < LIMIT_S,
-                      f"{way} cannot lock the free name {name} (mount {mount.name}, {gateway.name}): {error}")
+        self.wait_until_free()  # The previous release may still be in flight.
+        try:
+            self.lock_once(way, name, mount, gateway)
+        except (OSError, Failed) as error:
+            raise Failed(f"{way} cannot lock the free name {name} (mount {mount.name}, {gateway.name}): "
+                         f"{error}") from error
 
     def remove_files(self, names):
         for name in names:

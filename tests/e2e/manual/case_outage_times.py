@@ -5,8 +5,7 @@ All trials run concurrently.  In an outage trial, three nodes, a gateway and two
 first holder shows when a renewal is due, and the outage begins just before that of the second.  In a partition trial,
 only the holder loses its packets.
 
-A holder needs the CPU in time to survive.  The test therefore raises its priority, and repeats a failed outage trial if
-the machine has stalled during it."""
+A holder survives an outage only if it gets the CPU in time, so the test needs a margin of real time."""
 # seconds: 90
 # sanitized: no
 # quiet: yes
@@ -25,14 +24,13 @@ from typing import NamedTuple, Optional
 
 from client_drivers import LANGUAGES, ROOT, Program, install_drivers
 from client_scenarios import START, start_gateway, url_of
-from cluster import Failed, Mount, check, equal, run_case, unmount, wait_for
+from cluster import Mount, check, equal, run_case, unmount, wait_for
 from gateway import Gateway
 from wire import Failure, decode, one
 
 LEAD_S = 0.3  # How long before a renewal the outage begins.  The outage is longer by this time.
 STAGGER_S = 4  # The time between the starts of the two holders.
-STALL_S = 0.2
-ATTEMPTS_MAX = 4
+PROMPT_S = 0.2  # The longest response time with which a query measures an expiry.
 ANY_LENGTH_S = 35  # Far longer than the session of a default mount.
 QUERY_SHOW, QUERY_SESSIONS = 1, 4
 JOB = "echo held; exec sleep 3600"
@@ -112,19 +110,6 @@ def sleep_until(moment):
     time.sleep(max(0, moment - now()))
 
 
-class Stalls(threading.Thread):
-    """Records the last time at which the machine did not run this process promptly."""
-
-    latest = 0.0
-
-    def run(self):
-        while True:
-            began = now()
-            time.sleep(0.05)
-            if now() - began > 0.05 + STALL_S:
-                self.latest = now()
-
-
 class Group:
     """Processes that lose their packets together.  Their group ID identifies the packets."""
 
@@ -133,7 +118,7 @@ class Group:
 
     def __init__(self, t, drivers):
         self.gid, self.drivers, self.holders, self.mount = next(self.ids), drivers, [], None
-        self.cut_at, self.daemons = 0.0, []
+        self.daemons = []
         self.test = copy.copy(t)  # The copy shares the list of processes.
         self.test.directory = os.path.join(t.directory, str(self.gid))
         os.mkdir(self.test.directory)
@@ -177,8 +162,7 @@ class Group:
 
     def cut(self, end):
         """Drop the group's packets until the time `end`."""
-        with NFT_MUTEX:
-            self.cut_at = now()
+        with NFT_MUTEX:  # The timeout is computed after the wait for the mutex.
             nft(f"add element ip outages cut {{ {self.gid} timeout {max(1, round((end - now()) * 1000))}ms }}")
 
     def heal(self):
@@ -228,7 +212,7 @@ def read_hold(cluster, name):
     def attempt():
         with contextlib.suppress(OSError, Failure), cluster.nodes[1].connect(2) as client:
             began, hold = now(), query_hold(client, name)
-            return now() - began < STALL_S and [hold]
+            return now() - began < PROMPT_S and [hold]
         return None
 
     return wait_for(f"a prompt response about {name}", 90, attempt, 0.2)[0]
@@ -318,24 +302,14 @@ def main(t):
     table = read_table()
     equal(sorted(table), sorted({kind.row for kind in KINDS}), "the rows of the table")
     drivers = install_drivers(t)
-    with contextlib.suppress(PermissionError):
-        os.nice(-20)
     nft(FIREWALL)
     shared = t.cluster(1).start()
     shared.wait_files()
     gateway = start_gateway(shared, "shared")
-    stalls = Stalls(daemon=True)
-    stalls.start()
 
     def outage(kind):
-        for attempt in range(1, ATTEMPTS_MAX + 1):
-            with Group(t, drivers) as group:
-                try:
-                    return survive_outage(group, kind, figure(table[kind.row][0], kind))
-                except Failed as error:
-                    if stalls.latest < group.cut_at or attempt == ATTEMPTS_MAX:
-                        raise
-                    report(f"{kind}: repeated because the machine has stalled: {error}")
+        with Group(t, drivers) as group:
+            survive_outage(group, kind, figure(table[kind.row][0], kind))
 
     def partition(kind):
         _, moves, outcome = table[kind.row]
