@@ -11,6 +11,7 @@ An argument names another `holdfast` program to test in place, such as that of a
 import ast
 import contextlib
 import fcntl
+import math
 import os
 import re
 import resource
@@ -41,6 +42,8 @@ IS_SLOW = "HOLDFAST_TEST_SLOW" in os.environ  # An emulated kernel runs a sample
 # With this grace period, run kills a job 250 ms early, as it does by default.  A shorter period has a smaller margin,
 # which other load on the host can use up.
 TTL_S, GRACE_S = (6 if IS_SLOW else 2), 2
+# The result of a cell that has checked nothing, because a short TTL or time limit has expired before the job started.
+NOT_STARTED = "the job's time was up before it started"
 
 # Arguments: DIRECTORY MODE.  "works" writes timestamps and survives all that it can.  "handles" logs its signals.
 WORKER = f"""
@@ -137,7 +140,7 @@ def job_never_works_beside_the_next_holder(row, target, event, cgroup=None, opti
     try:
         # On an overloaded machine, a run with this short TTL can lose its lock before the event.
         if cell.worker is None:
-            return None if cell.status == 79 else f"the job did not start: {cell.status}"
+            return NOT_STARTED if cell.status == 79 else f"the job did not start: {cell.status}"
         helpers = {status["Name"]: pid for pid, status in reversed(cell.processes().items())}
         taker = threading.Thread(target=take, daemon=True)
         taker.start()
@@ -204,6 +207,10 @@ def job_behaves_as_without_run(row, mode, target, event):
     if "error" in bare:
         return bare["error"]
     number = KEYS[event][1] if event in KEYS else signal.SIGHUP if event == "hang-up" else event
+    # After a hang-up, sudo 1.9.13 forwards SIGHUP to its monitor process, and exits with 1 if the monitor has already
+    # exited.  Otherwise it dies of the signal, as its command has.
+    if (row, mode, event, bare["status"]) == ("sudo", "dies", "hang-up", 1):
+        bare["status"] = -signal.SIGHUP
     command_died = bare["status"] == -number
     if bare["status"] < 0 and number not in (signal.SIGINT, signal.SIGQUIT):
         bare["status"] = 128 - bare["status"]
@@ -299,7 +306,7 @@ def job_is_stopped_although_a_server_hangs(row, served, event):
     cell = Cell(row, "handles", options + " --grace 1s", **how)
     try:
         if cell.worker is None:  # On an overloaded machine, the time can be up before the event.
-            return None if cell.status in (79, 124) else f"the job did not start: {cell.status}"
+            return NOT_STARTED if cell.status in (79, 124) else f"the job did not start: {cell.status}"
         server.send_signal(signal.SIGSTOP)
         if event == "break":
             name = cell.directory.name
@@ -374,10 +381,16 @@ def memory_cells():
 
 
 def run_table(function, cells, n_processes):
+    """Return the failures.  Jobs that did not start count only if they are more than a tenth of the table."""
     if IS_SLOW:
         rows = [[cell for cell in cells if cell[0] == row] for row in JOBS]
         cells, n_processes = [cell for row in rows if row for cell in rng(row).sample(row, 2)], 3
-    return failures(function, cells, n_processes)
+    found = failures(function, cells, n_processes)
+    n_not_started = sum(line.endswith(NOT_STARTED) for line in found)
+    print(f"{function.__name__}: {len(cells) - n_not_started} of {len(cells)} jobs started", flush=True)
+    if n_not_started > math.ceil(len(cells) / 10):
+        return found
+    return [line for line in found if not line.endswith(NOT_STARTED)]
 
 
 def main(t):
