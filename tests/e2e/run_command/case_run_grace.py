@@ -84,14 +84,12 @@ def break_kills_the_command(bench):
 
 def grace_starts_at_the_deadline(bench):
     """The grace period starts at the deadline, not when a stopped run continues."""
-    p = bench.listener("--ttl", "1s", "--grace", "4s", bench.a.path("stopped"))
+    p = bench.listener("--ttl", "3s", "--grace", "2s", bench.a.path("stopped"))
     other = taker(bench, "stopped")
     p.send_signal(signal.SIGSTOP)
     other.communicate(timeout=SECONDS)
+    wait_for("the command to be killed while run is stopped", SECONDS, lambda: state(p.command) in ("gone", "Z"))
     p.send_signal(signal.SIGCONT)
-    before = boot_ns()
-    p.stdout.read()
-    check(boot_ns() - before < 3e9, "the command got a new grace period after its lock was granted to another")
     equal(p.wait(SECONDS), 79, "exit code")
 
 
