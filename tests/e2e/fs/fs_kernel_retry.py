@@ -2,11 +2,11 @@
 import os
 
 from cluster import wait_for
-from gate import COMMAND, QUERY
+from gate import COMMAND
 from mountlib import fails
 from other_users import OTHER_USER, USER, as_user
 from race_steps import before_each_command
-from races import EXCL, check_all, outcome, racing
+from races import EXCL, SHOW, check_all, outcome, racing
 
 OPTIONS = None
 
@@ -66,8 +66,9 @@ def test_create_fails_with_eagain_only_if_a_symlink_takes_the_name_twice():
 
         create = race.gate.start_held(a.open, "twice", os.O_CREAT | os.O_WRONLY)
         os.symlink("target", b.path("twice"))
-        step(QUERY)  # The create finds that the name exists.
-        step(QUERY)  # The mount finds the link, and the kernel starts its retry.
+        lookup = SHOW, a.lock_name("twice").encode()
+        step(lookup)  # The create finds that the name exists.
+        step(lookup)  # The mount finds the link, and the kernel starts its retry.
         b.unlink("twice")
         step(COMMAND)
         os.symlink("target", b.path("twice"))
