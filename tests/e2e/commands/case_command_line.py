@@ -203,8 +203,8 @@ def socket_rejects_other_requests(sh, m):
         try:
             for _ in range(20000):
                 slow.send_request(4, b"")
-        except TimeoutError:
-            pass  # The mount has stopped reading.
+        except (TimeoutError, ConnectionError):
+            pass  # The mount has stopped reading from the slow client, or has disconnected it.
         sh(USER, "show", "nothing", "--timeout", f"{SECONDS}s", code=66)
         check(resident_bytes(m) - before < 64 << 20, f"memory: {before}, {resident_bytes(m)}")
 
