@@ -264,6 +264,7 @@ bool watch_on_reply(struct client *c, uint64_t id, const Hf__SubscribeReply *r)
     subscription_free(w->acked);
     w->acked = s;
     w->acked_serial = w->serial;
+    w->denied = false;
     if (gap) {
         commands_on_gap(c);
         if (c->config.on_gap != NULL && !c->stopped)
@@ -281,11 +282,12 @@ bool watch_on_reply(struct client *c, uint64_t id, const Hf__SubscribeReply *r)
     return true;
 }
 
-bool watch_on_failure(struct client *c, uint64_t id)
+bool watch_on_failure(struct client *c, uint64_t id, const Hf__Failure *failure)
 {
     const struct subscription *s;
     TAILQ_FOREACH(s, &c->watch.sent, link) {
         if (s->frame_id == id) {
+            c->watch.denied = failure->code == HF__FAILURE__CODE__DENIED;
             /* The client subscribes again at the next keepalive, waiting command or leader
              * change. */
             watch_on_primary_lost(c);

@@ -32,7 +32,7 @@ def leak_commands(user, words_of, first_line):
     commands = []
     while room := DESCRIPTORS // 8 - 1 - len(commands):
         # Until a slow node responds, a starting command also connects to the other two.  Small batches also
-        # keep the nodes responsive: through a mount, `holdfast events` waits only 3 s for its subscription.
+        # keep the nodes responsive.
         batch = [user.start_holdfast(*words_of(len(commands) + number), stderr=subprocess.STDOUT)
                  for number in range(max(1, min(8, room // 3)))]
         for command in batch:
