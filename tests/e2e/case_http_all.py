@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """POST /locks/acquire-all, the `repeated` member of acquire responses, null members, and GET /."""
 # seconds: 10
+# released: yes
 from urllib.parse import urljoin
 
 import gateway_logins

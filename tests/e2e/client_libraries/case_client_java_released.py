@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The JUnit tests of release 0.9.0 pass with the current Java client."""
 # seconds: 30
+# released: yes
 # sanitized: no
 import shutil
 from pathlib import Path
