@@ -4,6 +4,7 @@
 case_clients.py describes the drivers."""
 # seconds: 30
 # sanitized: no
+# quiet: yes
 import threading
 
 import released

@@ -154,10 +154,12 @@ def outsider_cannot_take_the_names(site):
 
 
 def libraries_keep_locks_when_their_gateway_fails(site):
+    site.type("b", "systemctl stop holdfast-gateway")  # A client would otherwise choose b whenever a is slow.
     with site.clients("pay/failover", ttl=TTL_S) as clients:
         for client in clients:
             client.held()
             equal(site.hold(client.name)["host"], "a", f"the gateway of {client.name}")
+        site.type("b", "systemctl start holdfast-gateway")
         site.type("a", "kill -9 $(cat /run/holdfast-gateway.pid) && systemctl stop holdfast-gateway")
         expiries = {client.name: site.hold(client.name)["expires"] for client in clients}
         for client in clients:
