@@ -4,6 +4,7 @@
 case_clients.py describes the drivers.  A new note is a renewal on demand."""
 # seconds: 25
 # sanitized: no
+# quiet: yes
 import ssl
 from pathlib import Path
 
