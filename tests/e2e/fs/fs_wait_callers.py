@@ -92,11 +92,13 @@ def kept_files(pid):
 
 def start_member(m, call, run="(lambda f: f())"):
     """Lock as a member of the group until the mount keeps the thread's file.  Return the thread's ID."""
-    call(f"become({USER}, [{GROUP}], 0o022)")
-    for _ in range(3):
+    def is_kept():
         assert call(f"{run}(probe)") == "0o644"
+        return tid in kept_files(m.daemon())
+
+    call(f"become({USER}, [{GROUP}], 0o022)")
     tid = int(call(f"{run}(threading.get_native_id)"))
-    assert tid in kept_files(m.daemon())
+    wait_for("the mount to keep the caller's file", 60, is_kept)
     return tid
 
 
@@ -141,7 +143,8 @@ def test_kept_files_are_bounded_and_stay_in_the_daemon():
         with LimitedMount(n_descriptors) as m, caller(m) as call:
             start = f"become({USER}, [{GROUP}], 0o022) or probe()"
             assert call(start) == "0o644" and call("crowd(200)") == "{'0o644'}"
-            call("[probe() for _ in range(3)]")
+            if n_max > 0:
+                start_member(m, call)
             files = kept_files(m.daemon())
             assert min(n_max, 1) <= len(files) <= n_max, (n_descriptors, len(files))
             assert not kept_files(m.process.pid)
