@@ -33,7 +33,9 @@ def leak_commands(user, words_of, first_line):
     while room := DESCRIPTORS // 8 - 1 - len(commands):
         # Until a slow node responds, a starting command also connects to the other two.  Small batches also
         # keep the nodes responsive.
-        batch = [user.start_holdfast(*words_of(len(commands) + number), stderr=subprocess.STDOUT)
+        # At their normal priority, so many processes can starve the mount until its watchdog restarts it.
+        batch = [user.start_holdfast(*words_of(len(commands) + number), stderr=subprocess.STDOUT,
+                                     preexec_fn=lambda: os.nice(10))
                  for number in range(max(1, min(8, room // 3)))]
         for command in batch:
             line = command.stdout.readline()
