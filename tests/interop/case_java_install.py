@@ -1,20 +1,20 @@
 #!/usr/bin/python3
 """A Maven project outside the checkout uses the Java client, installed from a checkout, a git URL or a release.
 
-Each of these jars also works on the module path."""
+A release has the group of the repository's owner, and a Javadoc jar.  Each jar also works on the module path."""
 # seconds: 40
 # sanitized: no
 import shutil
 import zipfile
 from pathlib import Path
 
-from client_drivers import VERSION, build_packages, make_repository
+from client_drivers import ROOT, VERSION, make_repository
 from cluster import check, equal, run_case
 from gateway import PATIENT, Gateway
 from java_client import GSON, JAVA, JAVAC, PROJECT, maven, run
 
 ARTIFACT = f"holdfast-client-{VERSION}"
-INSTALLED = f"invalid/holdfast/holdfast-client/{VERSION}/{ARTIFACT}"
+GROUPS = {"checkout": "invalid.holdfast", "git": "invalid.holdfast", "release": "io.github.example-org"}
 POM = """<project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>example</groupId><artifactId>shop</artifactId><version>1</version>
@@ -22,14 +22,14 @@ POM = """<project>
     <maven.compiler.source>17</maven.compiler.source><maven.compiler.target>17</maven.compiler.target>
   </properties>
   <dependencies><dependency>
-    <groupId>invalid.holdfast</groupId><artifactId>holdfast-client</artifactId><version>%s</version>
+    <groupId>%s</groupId><artifactId>holdfast-client</artifactId><version>%s</version>
   </dependency></dependencies>
   <build><plugins>
     <plugin><artifactId>maven-resources-plugin</artifactId><version>${resources.version}</version></plugin>
     <plugin><artifactId>maven-compiler-plugin</artifactId><version>${compiler.version}</version></plugin>
   </plugins></build>
 </project>
-""" % VERSION
+"""
 # The use of Gson checks that the installed pom supplies the client's dependency.
 PROGRAM = """
 class Shop {
@@ -43,13 +43,18 @@ class Shop {
 """
 
 
+def installed(repository, suffix=".jar"):
+    """Return the path of the client's file in a local Maven repository, which is named after the client's origin."""
+    return repository / GROUPS[repository.name].replace(".", "/") / "holdfast-client" / VERSION / (ARTIFACT + suffix)
+
+
 def check_dependent_project(repository, url):
     project = Path(f"{repository}-shop")
     (project / "src/main/java").mkdir(parents=True)
     (project / "src/main/java/Shop.java").write_text(PROGRAM)
-    (project / "pom.xml").write_text(POM)
+    (project / "pom.xml").write_text(POM % (GROUPS[repository.name], VERSION))
     maven(project, repository, "compile")
-    output = run([*JAVA, "-cp", f"target/classes:{repository}/{INSTALLED}.jar:{GSON}", "Shop"], project,
+    output = run([*JAVA, "-cp", f"target/classes:{installed(repository)}:{GSON}", "Shop"], project,
                  HOLDFAST_URL=url)
     equal(output, "true", f"the output of {project.name}")
 
@@ -60,7 +65,7 @@ def check_module_path(repository, url):
     (project / "module-info.java").write_text("module shop { requires holdfast; requires com.google.gson; }")
     (project / "Shop.java").write_text("package shop;" + PROGRAM)
     # The file name gives Debian's Gson the module name of the published jar.
-    modules = f"{repository}/{INSTALLED}.jar:{shutil.copy(GSON, project / 'com.google.gson.jar')}"
+    modules = f"{installed(repository)}:{shutil.copy(GSON, project / 'com.google.gson.jar')}"
     run([*JAVAC, "-p", modules, "-d", "classes", "module-info.java", "Shop.java"], project)
     output = run([*JAVA, "-p", f"classes:{modules}", "-m", "shop/shop.Shop"], project, HOLDFAST_URL=url)
     equal(output, "true", f"the output of {project.name}")
@@ -80,15 +85,21 @@ def main(t):
     run(["git", "clone", f"file://{checkout}", "clone"], root)
     for origin, source in ("checkout", checkout), ("git", root / "clone"):
         maven(root, root / origin, "-f", f"{source}/tools/clients/java", "-Dmaven.test.skip", "install")
+    run([ROOT / "packaging/release/clients", "packages", "https://github.com/Example-Org/holdfast"], root)
     # The pom in -f selects a version of the plugin that is available offline.
-    maven(build_packages(t), root / "release", "-f", f"{ARTIFACT}.pom", "install:install-file",
-          f"-Dfile={ARTIFACT}.jar", f"-DpomFile={ARTIFACT}.pom", f"-Dsources={ARTIFACT}-sources.jar")
+    maven(root / "packages", root / "release", "-f", f"{ARTIFACT}.pom", "install:install-file",
+          f"-Dfile={ARTIFACT}.jar", f"-DpomFile={ARTIFACT}.pom", f"-Dsources={ARTIFACT}-sources.jar",
+          f"-Djavadoc={ARTIFACT}-javadoc.jar")
+    with zipfile.ZipFile(installed(root / "release", "-javadoc.jar")) as javadoc:
+        for source in PROJECT.glob("src/main/java/holdfast/[A-Z]*.java"):
+            equal(f"holdfast/{source.stem}.html" in javadoc.namelist(), "\npublic " in source.read_text("utf-8"),
+                  f"whether {source.stem} has a Javadoc page")
     types = {path.stem for path in PROJECT.glob("src/main/**/[A-Z]*.java")}
     for origin in "checkout", "git", "release":
         check_dependent_project(root / origin, f"http://{gateway.host}:{gateway.port}")
         check_module_path(root / origin, f"http://{gateway.host}:{gateway.port}")
         for suffix in ".jar", "-sources.jar":
-            equal(top_level_types(root / origin / (INSTALLED + suffix)), types, f"the types in {origin}'s {suffix}")
+            equal(top_level_types(installed(root / origin, suffix)), types, f"the types in {origin}'s {suffix}")
 
 
 if __name__ == "__main__":
