@@ -7,11 +7,13 @@ from mkdocs.structure.toc import get_toc  # type: ignore
 
 HEADING = re.compile(r'<h([1-6]) id="([^"]*)">(.*?)</h\1>', re.S)
 INLINE_TAG = re.compile(r"</?(?:a|b|code|em|i|s|span|strong)\b[^>]*>")
+OPTION = re.compile(r"<(b|code)>(?=-[^<]{1,30}</)")
 
 
 def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
     """Keep the HTML for the theme, and give the Markdown parser nothing."""
-    page.meta["body"] = markdown
+    # Without this class, a browser can break a line between "--" and the name of an option.
+    page.meta["body"] = OPTION.sub(r'<\1 class="option">', markdown)
     return ""
 
 
@@ -24,7 +26,8 @@ def on_page_content(_html: str, page: Any, **_: Any) -> str:
     page.meta["body"] = HEADING.sub(
         r'<h\1 id="\2">\3<a class="permalink" href="#\2" aria-label="Link to this section"></a></h\1>',
         page.meta["body"])
-    return text
+    # search.js ranks the definition of an option, which this bullet marks, above mere mentions.
+    return re.sub(r"<dt\b[^>]*>", r"\g<0>• ", text)
 
 
 def on_post_build(config: Any) -> None:

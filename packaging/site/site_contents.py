@@ -172,7 +172,8 @@ class Site:
                             "README.md")
         sections = [*manual, ("Man pages", [{title: name} for title, name in self.man_pages.items()]),
                     ("Other pages", take_by_title(sorted(unlisted))), ("Internals", internals)]
-        return [{"Home": "index.md"}, *({section: entries} for section, entries in sections if entries)]
+        home: list[dict[str, object]] = [{"Home": "index.md"}]
+        return home + [{section: entries} for section, entries in sections if entries]
 
     def write(self, directory: Path) -> None:
         """Write the input of MkDocs.  The .md files contain HTML, which mkdocs_hooks.py passes to the theme."""

@@ -54,5 +54,5 @@ def from_source(path: str, text: str, download_url: str) -> str:
 
 
 def from_directory(path: str, names: list[str]) -> str:
-    items = "".join(f'<li><a href="{name}">{name}</a></li>\n' for name in map(html.escape, names))
+    items = "".join(f'<li><a href="{html.escape(name)}">{html.escape(name)}</a></li>\n' for name in names)
     return f"<h1>{html.escape(path)}/</h1>\n<ul>\n{items}</ul>\n"

@@ -1,6 +1,15 @@
 // Runs on every page.  The pages are also readable without it.
 "use strict";
 
+// A search term matches at the start of a word, so that "lease" finds "leases" but not "release".
+function pattern(term) {
+  return new RegExp((/^[a-z]/.test(term) ? "(?<![a-z])" : "") + term.replace(/\W/g, "\\$&"), "i");
+}
+
+function contains(text, term) {
+  return pattern(term).test(text);
+}
+
 // A menu is open while it has its own column.  The widths match those in site.css.
 function collapseWhenNarrow(menu, width) {
   const wide = matchMedia(`(min-width: ${width})`);
@@ -15,7 +24,7 @@ function showMatch(text) {
   const start = blocks.indexOf(document.getElementById(decodeURIComponent(location.hash.slice(1))));
   const end = blocks.findIndex((block, i) => i > start && block.matches("h1, h2, h3, h4"));
   const matches = blocks.slice(Math.max(start, 0), end < 0 ? undefined : end)
-    .filter((block) => block.textContent.replace(/\s+/g, " ").toLowerCase().includes(text));
+    .filter((block) => contains(block.textContent.replace(/\s+/g, " "), text));
   // The definition of an option is more useful than an earlier mention.
   const match = matches.find((block) => block.matches("dt")) ?? matches[0];
   match?.classList.add("match");

@@ -1,10 +1,12 @@
-// Searches the index that MkDocs writes.  A section matches if it contains every word of the query.
+// Searches the index that MkDocs writes.  A section matches if every word of the query starts a word in it.
 //
 // The script of MkDocs is not used, because it reads "-" and ":" as operators, and so cannot find "--ttl" or "a:7100".
+// pattern() and contains() are defined in page.js.
 "use strict";
 
 const RESULTS_MAX = 50;
 const EXCERPT_CHARS = 240;
+const DEFINITION = "• "; // In the index, this precedes each term that a man page defines.
 const input = document.querySelector("input[name=q]");
 const statusLine = document.getElementById("search-status");
 
@@ -22,19 +24,19 @@ async function loadSections() {
   });
 }
 
-// Returns 0 if a word is missing.  Headings count most, and further occurrences in the text count less and less.
-function score(section, words) {
-  const [pageTitle, heading, text] = [section.pageTitle, section.heading, section.text].map((s) => s.toLowerCase());
+// Returns 0 if a word is missing.  Headings and definitions count most, and repetitions count less and less.
+function score({ page, pageTitle, heading, text }, words) {
   const phrase = words.join(" ");
-  let total = (heading === phrase ? 8 : 0) + (`${heading} ${text}`.includes(phrase) ? 4 : 0);
+  let total = (heading.toLowerCase() === phrase ? 8 : 0) + (contains(text, DEFINITION + phrase) ? 4 : 0)
+    + (contains(`${heading} ${text}`, phrase) ? 4 : 0);
   for (const word of words) {
-    const occurrences = text.split(word).length - 1;
-    const points = (heading.includes(word) ? 5 : 0) + (pageTitle.includes(word) ? 1 : 0) + Math.log2(1 + occurrences);
+    const occurrences = text.split(pattern(word)).length - 1;
+    const points = (contains(heading, word) ? 5 : 0) + (contains(pageTitle, word) ? 1 : 0) + Math.log2(1 + occurrences);
     if (points === 0) return 0;
     total += points;
   }
   // Most readers use Holdfast and do not work on it.
-  return /^(docs\/internals\/|HACKING)/.test(section.page) ? total / 4 : total;
+  return /^(docs\/internals\/|HACKING)/.test(page) ? total / 4 : total;
 }
 
 function element(name, properties, ...children) {
@@ -48,18 +50,18 @@ function excerpt(text, position, words) {
   const start = text.lastIndexOf(" ", Math.max(position - EXCERPT_CHARS / 3, 0)) + 1;
   const end = `${text} `.indexOf(" ", Math.min(start + EXCERPT_CHARS, text.length));
   const shown = (start > 0 ? "… " : "") + text.slice(start, end) + (end < text.length ? " …" : "");
-  const anyWord = new RegExp(`(${words.map((word) => word.replace(/[^\w]/g, "\\$&")).join("|")})`, "i");
+  const anyWord = new RegExp(`(${words.map((word) => pattern(word).source).join("|")})`, "i");
   return shown.split(anyWord).map((part, i) => (i % 2 ? element("mark", {}, part) : part));
 }
 
 function result(section, words) {
-  const text = section.text.toLowerCase();
-  const found = [words.join(" "), ...words].find((term) => text.includes(term)) ?? "";
-  const isHeading = section.heading.toLowerCase().includes(words.join(" "));
-  const query = found && !isHeading ? `?${new URLSearchParams({ show: found })}` : "";
+  const phrase = words.join(" ");
+  const found = [DEFINITION + phrase, phrase, ...words].find((term) => contains(section.text, term)) ?? "";
+  const show = contains(section.heading, phrase) ? "" : found.replace(DEFINITION, "");
+  const query = show ? `?${new URLSearchParams({ show })}` : "";
   const title = [...new Set([section.pageTitle, section.heading])].join(" › ");
   return element("li", {}, element("a", { href: `${section.page}${query}#${section.anchor}` }, title),
-    element("p", {}, ...excerpt(section.text, text.indexOf(found), words)));
+    element("p", {}, ...excerpt(section.text, section.text.search(pattern(found)), words)));
 }
 
 function search(sections) {

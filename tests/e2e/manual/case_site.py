@@ -16,6 +16,7 @@ from cluster import check, equal, run_case
 from manual_site import ROOT, build_site, run_build
 
 MENTION = re.compile(r"(?<![\w.-])((?:mount\.)?holdfast[\w.-]*)\((\d)\)")
+NEW_PAGE = Path("docs", "new.md")
 GITHUB_MARKDOWN = """
 ## The `--ttl` option & more
 
@@ -150,19 +151,19 @@ def copy_checkout(t):
 
 
 def check_faulty_page_is_refused(t, checkout):
-    for text, cause in (("# New\n", "the navigation lacks docs/new.md"), ("No title\n", "docs/new.md has no title"),
+    for text, cause in (("# New\n", f"the navigation lacks {NEW_PAGE}"), ("No title\n", f"{NEW_PAGE} has no title"),
                         ("# New\n[a](gone.md)", "links to gone.md"), ("# New\n[a](../..)", "links to ../.."),
                         ("# New\nholdfast-run(8)", "mentions holdfast-run(8)"),
                         ("# New\n![a](https://a.invalid/b.png)", "from another host")):
-        (checkout / "docs/new.md").write_text(text)
+        (checkout / NEW_PAGE).write_text(text)
         done = run_build(t, checkout / "refused", checkout)
         check(done.returncode == 1 and cause in done.stderr, f"for {text!r}: {done.returncode}, {done.stderr!r}")
 
 
 def check_listed_page_renders_as_on_github(t, checkout):
-    (checkout / "docs/new.md").write_text("# New\n" + GITHUB_MARKDOWN)
+    (checkout / NEW_PAGE).write_text("# New\n" + GITHUB_MARKDOWN)
     head, heading, table = (checkout / "README.md").read_text("utf-8").partition("\n## Documentation\n")
-    table = table.replace("|\n| ", "|\n| Extra | [new page](docs/new.md) |\n| ", 1)
+    table = table.replace("|\n| ", f"|\n| Extra | [new page]({NEW_PAGE}) |\n| ", 1)
     (checkout / "README.md").write_text(head + heading + table, "utf-8")
     site = build_site(t, Path(t.directory, "extended"), checkout)
     markup = (site / "docs/new.html").read_text("utf-8").replace("\n", "")
