@@ -90,6 +90,34 @@ jobs:
           path: built
           if-no-files-found: error
 
+  site:
+    name: Build the site
+    needs: tag
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    container: debian:13
+    permissions:
+      contents: read
+    steps:
+      - name: Install git
+        run: apt-get update -q && apt-get install -q -y --no-install-recommends ca-certificates git
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: tools/deps site
+      # The release includes the archive, so the manual of each version stays available.
+      - name: Build the archive
+        run: |
+          name=holdfast-${GITHUB_REF_NAME#v}-manual
+          packaging/site/build "$name"
+          mkdir built
+          tar -czf "built/$name.tar.gz" "$name"
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: built-site
+          path: built
+          if-no-files-found: error
+
   packages:
     name: Packages for Debian ${{ matrix.debian }}, ${{ matrix.processor }}
     needs: tag
@@ -122,7 +150,7 @@ jobs:
 
   image:
     name: Push the image
-    needs: [tag, tests, slow-tests, source, clients, packages]
+    needs: [tag, tests, slow-tests, source, clients, site, packages]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:
@@ -189,6 +217,38 @@ jobs:
           packaging/release/notes "$GITHUB_REF_NAME" "$IMAGE" >notes.md
           gh release create "$GITHUB_REF_NAME" --verify-tag --title "Holdfast ${GITHUB_REF_NAME#v}" \
               --notes-file notes.md --latest="$NEWEST" release/*
+
+  pages:
+    name: Publish the site
+    needs: [tag, release]
+    # A fix for an older version must not replace the newest manual, and a private repository's site can be public.
+    if: ${{ needs.tag.outputs.newest == 'true' && !github.event.repository.private }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      pages: write
+      id-token: write
+    # In the repository's settings, Pages must deploy from GitHub Actions, and this environment must allow the tags v*.
+    environment:
+      name: github-pages
+      url: ${{ steps.deploy.outputs.page_url }}
+    steps:
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: built-site
+          path: built
+      - name: Unpack the archive
+        run: |
+          mkdir site
+          tar -xzf built/*.tar.gz -C site --strip-components=1
+      - uses: actions/upload-pages-artifact@fc324d3547104276b827a68afc52ff2a11cc49c9 # v5.0.0
+        with:
+          name: github-pages-${{ github.run_attempt }} # A rerun fails if it finds two artifacts with one name.
+          path: site
+      - id: deploy
+        uses: actions/deploy-pages@cd2ce8fcbc39b97be8ca5fce6e763baed58fa128 # v5.0.0
+        with:
+          artifact_name: github-pages-${{ github.run_attempt }}
 
   go-module:
     name: Tag the Go module
