@@ -1,0 +1,56 @@
+// Prints the public names of the Node.js client: the module's exports, and the declarations of holdfast.d.ts.
+//
+//   node node_names.cjs CLIENT-DIRECTORY
+"use strict";
+
+const path = require("path");
+const ts = require("typescript");
+
+const directory = path.resolve(process.argv[2]);
+const program = ts.createProgram([path.join(directory, "holdfast.d.ts")], { lib: ["lib.es2018.d.ts"], types: [] });
+const file = program.getSourceFile(path.join(directory, "holdfast.d.ts"));
+const checker = program.getTypeChecker();
+
+/** Returns the declarations of a symbol that are in the client, which omits what a class inherits from Error. */
+const ownDeclarations = (symbol) => (symbol.declarations || []).filter((node) => node.getSourceFile() === file);
+
+/** Returns the members of a type that the client declares. */
+const ownMembers = (type) => checker.getPropertiesOfType(type).filter((member) => ownDeclarations(member).length);
+
+/** Prints the options that a function accepts. */
+function printOptions(name, declaration) {
+  for (const parameter of declaration.parameters || []) {
+    for (const option of ownMembers(checker.getTypeAtLocation(parameter))) console.log(`${name}({${option.name}})`);
+  }
+}
+
+function printMember(name, member) {
+  for (const declaration of ownDeclarations(member)) {
+    const label = `${name}.${declaration.name.getText(file)}`;
+    console.log(label);
+    printOptions(label, declaration);
+    if (declaration.type && ts.isTypeLiteralNode(declaration.type)) {
+      for (const field of ownMembers(checker.getTypeAtLocation(declaration))) printMember(label, field);
+    }
+  }
+}
+
+for (const symbol of checker.getExportsOfModule(checker.getSymbolAtLocation(file))) {
+  const type = checker.getDeclaredTypeOfSymbol(symbol);
+  console.log(symbol.name);
+  for (const member of ownMembers(type)) printMember(symbol.name, member);
+  for (const declaration of ownDeclarations(symbol)) {
+    for (const node of [declaration, ...(declaration.members || []).filter(ts.isConstructorDeclaration)]) {
+      printOptions(symbol.name, node);
+    }
+  }
+}
+
+for (const [name, value] of Object.entries(require(path.join(directory, "holdfast.js")))) {
+  console.log(`exports.${name}`);
+  const prototype = value.prototype || {};
+  for (const method of Object.getOwnPropertyNames(prototype)) {
+    if (!/^(_|constructor$)/.test(method)) console.log(`exports.${name}.${method}`);
+  }
+  if (prototype instanceof Error) console.log(`exports.${name} extends ${Object.getPrototypeOf(value).name}`);
+}
