@@ -54,3 +54,14 @@ for (const [name, value] of Object.entries(require(path.join(directory, "holdfas
   }
   if (prototype instanceof Error) console.log(`exports.${name} extends ${Object.getPrototypeOf(value).name}`);
 }
+
+// The module does not export the classes of locks, so their declared methods are looked up in lib/lease.js.
+const classes = require(path.join(directory, "lib/lease.js"));
+for (const symbol of checker.getExportsOfModule(checker.getSymbolAtLocation(file))) {
+  if (!(symbol.name in classes)) continue;
+  for (const member of ownMembers(checker.getDeclaredTypeOfSymbol(symbol))) {
+    if (member.flags & ts.SymbolFlags.Method && member.name in classes[symbol.name].prototype) {
+      console.log(`${symbol.name}.prototype.${member.name}`);
+    }
+  }
+}
