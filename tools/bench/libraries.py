@@ -33,7 +33,7 @@ from libraries_bench import rows, table, testbed
 from libraries_bench.measure import Results, measure
 from peers_bench.table import replace
 
-PAGE = testbed.ROOT / "docs/benchmarks.md"
+PAGE = "docs/internals/benchmarking.md"
 BEGIN = "<!-- tools/bench/libraries.py writes {} from here -->"
 FILTERS = {"against": ["http", "https", *rows.PEER_SERVICES], "clients": list(rows.CLIENTS),
            "networks": list(rows.NETWORKS)}
@@ -70,7 +70,7 @@ def parse_options() -> argparse.Namespace:
                         help="set the numbers of waiting tasks (default: %(default)s)")
     parser.add_argument("--task-rounds", type=int, default=3, help="set the rounds of waiters (default: %(default)s)")
     parser.add_argument("--dir", default=".", help="keep the servers' data on this disk (default: %(default)s)")
-    parser.add_argument("--write", action="store_true", help="also update the selected tables in docs/benchmarks.md")
+    parser.add_argument("--write", action="store_true", help=f"also update the selected tables in {PAGE}")
     options = parser.parse_args()
     if not all(value > 0 for value in (options.rounds, options.task_rounds, options.seconds, options.max_warmup,
                                        *options.tasks)):
@@ -116,12 +116,13 @@ def main() -> int:
     tables = {name: table.table(options, name, results, conditions) for name in options.tables}
     print(*tables.values(), *([table.baseline_table(options, results)] if options.baseline else []), sep="\n", end="")
     if options.write and problems:
-        problems.append("docs/benchmarks.md was not updated, because a measurement failed")
+        problems.append(f"{PAGE} was not updated, because a measurement failed")
     elif options.write:
-        page = PAGE.read_text("utf-8")
+        path = testbed.ROOT / PAGE
+        page = path.read_text("utf-8")
         for name, text in tables.items():
             page = replace(page, text, BEGIN.format(name))
-        PAGE.write_text(page, "utf-8")
+        path.write_text(page, "utf-8")
     for problem in problems:
         print(f"# {problem}", file=sys.stderr)
     return 1 if problems else 0

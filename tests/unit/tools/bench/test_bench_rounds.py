@@ -1,10 +1,13 @@
 #!/usr/bin/python3
-"""Test how tools/bench/libraries.py counts handoffs, and when it ends the warm-up of a JVM."""
+"""Test how tools/bench/libraries.py counts handoffs, when it ends the warm-up of a JVM, and where it writes."""
 import unittest
 from collections.abc import Iterable
 
+import libraries
 from jvm_warmup import Round, is_steady, until_steady
+from libraries_bench import rows, testbed
 from libraries_bench.worker import count_handoffs
+from peers_bench.table import replace
 
 
 def holds(holders: Iterable[int]) -> list[float]:
@@ -51,6 +54,13 @@ class Warmup(unittest.TestCase):
         rates = iter([100, 200])
         self.assertFalse(until_steady(lambda: next(rates), [], 0))
         self.assertEqual(list(rates), [200])
+
+
+class Page(unittest.TestCase):
+    def test_page_has_the_markers_of_every_table(self) -> None:
+        page = (testbed.ROOT / libraries.PAGE).read_text("utf-8")
+        for name in rows.TABLES:
+            self.assertIn("new table", replace(page, "new table", libraries.BEGIN.format(name)))
 
 
 if __name__ == "__main__":

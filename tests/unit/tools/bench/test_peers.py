@@ -3,11 +3,12 @@
 import copy
 import json
 import os
+import re
 import subprocess
 import unittest
 import xml.etree.ElementTree as ElementTree
 
-from peers_bench import picture, ratios, table as peers_table
+from peers_bench import distant, picture, ratios, sick_nodes, table as peers_table
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "..")
 FIGURES = {"memory_mib": 46.4, "acquire_ms": 0.456, "cycles_1": 951.0, "cycles_64": 11945.0, "cpu_us": 63.2,
@@ -145,10 +146,13 @@ class Table(unittest.TestCase):
             with self.assertRaisesRegex(ValueError, "marker"):
                 peers_table.replace(page, "new")
 
-    def test_the_benchmarks_page_contains_the_markers(self):
+    def test_write_replaces_every_table_of_the_benchmarks_page(self):
         with open(os.path.join(ROOT, "docs", "benchmarks.md"), encoding="utf-8") as f:
             page = f.read()
-        self.assertIn("new table", peers_table.replace(page, "new table"))
+        for marker in peers_table.BEGIN, peers_table.CLIENT_BEGIN, sick_nodes.BEGIN, distant.BEGIN:
+            page = peers_table.replace(page, "new table", marker)
+        self.assertEqual(page.count("new table"), 4)
+        self.assertEqual(re.findall(r"(?m)^\|.*", page), [])
 
 
 class Ratios(unittest.TestCase):
