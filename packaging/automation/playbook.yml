@@ -17,6 +17,11 @@
 # With the variable holdfast_protect=true, a host stops its jobs before their locks move (`--protect` in holdfast(1)).
 # A host that has already joined must not be using /locks when it gets the option. Unsetting the variable removes nothing.
 #
+# holdfast_policy names a policy file on the control host, which is installed on every node (holdfast-policy(5)).
+#
+# holdfast_metrics_address, such as 0.0.0.0, makes nodes serve their metrics on port 7200 of that address, and mounts on
+# port 7201. These ports have no TLS or authentication. Unsetting either variable removes nothing.
+#
 # `--limit HOST` adds or reinstalls one host. The nodes are examined even if they are outside the limit.
 #
 # Tasks that see a join token or a password have no_log. The rescue task shows only their error messages.
@@ -172,6 +177,81 @@
           ansible.builtin.fail:
             msg: "{{ ansible_failed_result.stderr | default(ansible_failed_result.msg) }}"
 
+# This play precedes the mounts and gateways, because a new host can join only if the policy admits it.
+- name: Configure the nodes, one at a time
+  hosts: holdfast_nodes
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  serial: 1
+  environment: *environment
+  vars:
+    config: /etc/holdfast/node.conf
+    validator: holdfastd
+    service: holdfastd
+    options: >-
+      {{ (['policy /etc/holdfast/policy.json'] if holdfast_policy is defined else []) +
+         (['http-insecure', 'http ' ~ holdfast_metrics_address ~ ':7200'] if holdfast_metrics_address is defined else []) }}
+  tasks:
+    # A policy that denies the node's own certificates would also lock out the next run of this playbook.
+    - name: Install the policy
+      ansible.builtin.copy:
+        src: "{{ holdfast_policy }}"
+        dest: /etc/holdfast/policy.json
+        mode: "0644"
+        validate: >-
+          sh -ec 'certificates=$(holdfast cert list);
+          for name in $(echo "$certificates" | grep -E " /etc/holdfast/tls(-root)? " | cut -d " " -f 1); do
+          holdfast policy check "$0" "$name" admin / --certificate >&2 ||
+          { echo "cannot install the policy: it must be valid and allow $name the verb admin on /" >&2; exit 1; };
+          done' %s
+      when: holdfast_policy is defined
+      register: policy
+
+    - name: Reload the policy
+      ansible.builtin.command: systemctl reload holdfastd
+      when: policy is changed
+      changed_when: true
+
+    # The file changes only when the service can be restarted, so a refused run leaves the work to the next one.
+    - &find_options
+      name: Find the options that differ
+      ansible.builtin.lineinfile:
+        <<: &option
+          path: "{{ config }}"
+          regexp: '^\s*{{ item.split()[0] | replace("-", "[-_]") }}(\s|=|$)'
+          line: "{{ item }}"
+        create: "{{ ansible_check_mode }}"  # With --check, a new host has no file yet.
+      loop: "{{ options }}"
+      check_mode: true
+      register: differences
+
+    # A cluster with fewer than three voters can never spare one, so its restart is a short outage.
+    - name: Wait until the cluster has a quorum without this node
+      ansible.builtin.shell: |
+        members=$(holdfast member list) || exit
+        [ "$(echo "$members" | grep -c ' voter ')" -lt 3 ] || holdfast member check "$(sed -n 's/^id //p' {{ config }})"
+      when: differences is changed and not ansible_check_mode
+      register: spare
+      until: spare.rc == 0
+      retries: 15
+      delay: 2
+      changed_when: false
+
+    - &apply_options
+      name: Apply the options
+      when: differences is changed and not ansible_check_mode
+      block:
+        - name: Write the options
+          ansible.builtin.lineinfile:
+            <<: *option
+            validate: "{{ validator }} --config %s --check"
+          loop: "{{ options }}"
+
+        - name: Restart the service
+          ansible.builtin.command: systemctl restart {{ service }}
+          changed_when: true
+
 - name: Join the mounts
   hosts: holdfast_mounts
   become: true
@@ -180,6 +260,22 @@
   environment: *environment
   vars: {invitation: [mount], directory: tls-mount, identity: mount}
   tasks: *join
+
+# A mount keeps its locks when its service restarts.
+- name: Configure the mounts
+  hosts: holdfast_nodes:holdfast_mounts
+  become: true
+  gather_facts: false
+  environment: *environment
+  vars:
+    config: /etc/holdfast/mounts/locks.conf
+    validator: mount.holdfast
+    service: holdfast-mount@locks
+    options: >-
+      {{ ['http-insecure', 'http ' ~ holdfast_metrics_address ~ ':7201'] if holdfast_metrics_address is defined else [] }}
+  tasks:
+    - *find_options
+    - *apply_options
 
 # This play precedes the gateways, because a gateway that joins a cluster without users creates the unconfined user app.
 - name: Manage the users
