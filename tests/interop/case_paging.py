@@ -4,7 +4,7 @@
 Each row of TABLE happens on a protected cluster with TLS and an HTTPS gateway, while its metrics are recorded.
 promtool replays them through the shipped rules at several phases of the scrape, and continues the final state for some
 minutes.  A real Alertmanager then routes the resulting alerts as the manual says.  A real Prometheus runs with the
-shipped files unchanged, and must deliver the page of an outage itself.
+shipped files, in which only the clients' addresses differ, and must deliver the page of an outage itself.
 
 Each group of rows is a case with its own cluster.  To run single rows:
 

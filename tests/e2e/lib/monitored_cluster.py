@@ -47,13 +47,19 @@ class MonitoredCluster:
         ca = Path(machines["web1"].root + "/etc/holdfast/tls-gateway/ca.crt")
         for host in "monitor", "web2":
             machines[host].write("/etc/holdfast-ca.crt", ca.read_text("utf-8"))
+        config = yaml.safe_load((SHIPPED / "prometheus.yml").read_text("utf-8"))
+        # No client is scraped on a node's host, so that a test can fail a node and a client separately.
+        jobs = {job["job_name"]: job["static_configs"][0] for job in config["scrape_configs"]}
+        jobs["holdfast-mount"]["targets"] = [f"{host}:7201" for host in MOUNTS]
+        jobs["holdfast-gateway"]["targets"] = ["web1:8443"]
         self.targets = [
             Target(job["job_name"], instance, machines[instance.split(":")[0]].host.address,
                    ssl.create_default_context(cafile=ca) if job.get("scheme") == "https" else None)
-            for job in yaml.safe_load((SHIPPED / "prometheus.yml").read_text("utf-8"))["scrape_configs"]
+            for job in config["scrape_configs"]
             for instance in job["static_configs"][0]["targets"]]
         self.messages = self.start_alertmanager()
-        self.type("monitor", "cp /usr/local/share/holdfast/*.yml /etc")
+        self.type("monitor", "cp /usr/local/share/holdfast/holdfast.rules.yml /etc")
+        machines["monitor"].write("/etc/prometheus.yml", json.dumps(config))
         self.start("monitor", "exec prometheus --config.file /etc/prometheus.yml --storage.tsdb.path /tmp/tsdb")
 
     def start_alertmanager(self):

@@ -115,6 +115,16 @@ def setup_takes_five_commands(site):
             equal(statuses, {other: 200 if other == team else 403 for other in TEAMS}, f"{team} at {gateway}")
 
 
+def prometheus_example_scrapes_both_gateways(site):
+    config = Path(ROOT, "packaging/prometheus/prometheus.yml").read_text("utf-8")
+    job = config.partition("job_name: holdfast-gateway")[2]
+    scheme, targets = re.search(r"scheme: (\w+)", job)[1], json.loads(re.search(r"targets: (\[.*?\])", job)[1])
+    equal(tuple(target.partition(":")[0] for target in targets), GATEWAYS, "the gateways in prometheus.yml")
+    for target in targets:
+        metrics = site.type("web1", f"curl -fsS --cacert ca.crt {scheme}://{target}/metrics")
+        check("holdfast_gateway_ready" in metrics, f"{target} does not serve a gateway's metrics")
+
+
 def libraries_are_confined(site):
     site.all_print("error 403", "shop")
     site.all_print("error 403", "payroll")
@@ -207,6 +217,7 @@ def main(t):
         site.follow("Give the team's Unix group a directory")
         # `status` names only the three busiest users, so this runs before the other checks send their requests.
         cleanup_removes_only_the_leaked_locks(site)
+        prometheus_example_scrapes_both_gateways(site)
         libraries_are_confined(site)
         group_shares_locks_with_the_login(site)
         outsider_cannot_take_the_names(site)
