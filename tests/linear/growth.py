@@ -1,5 +1,6 @@
 """Samples of what daemons use, over time, and whether that grows."""
 import os
+import re
 import statistics
 import time
 
@@ -8,9 +9,9 @@ import time
 # times, since connections come and go.  Threads: libuv starts its pool of four when it is first used.
 QUANTITIES = {
     "rss": ("resident", "MiB", 1.25, 40.0, 0.5),
-    "anon": ("of it anonymous", "MiB", 1.25, 40.0, 0.5),
+    "anon": ("of it not from files", "MiB", 1.25, 40.0, 0.5),
     "kept": ("of it log and events", "MiB", 1.0, 80.0, 0.5),
-    "other": ("resident without their peak", "MiB", 1.15, 2.0, 0.5),
+    "other": ("own memory", "MiB", 1.15, 2.0, 0.5),
     "fds": ("descriptors", "", 1.0, 6.0, 0.1),
     "threads": ("threads", "", 1.0, 4.0, 0.1),
     "disk": ("disk", "MiB", 1.5, 48.0, 0.5),
@@ -19,6 +20,11 @@ QUANTITIES = {
 }
 MACHINE = "a durable write of this machine"
 BY_SPEED = ("p50", "p99")  # May grow as much as the machine itself gets slower.
+# A slow leak adds memory in every third, whereas a cache stops growing and a burst raises malloc's peak once.
+# Growth of "other" by more than this factor and amount (MiB) in both steps therefore counts as a leak too.
+STEADY_FACTOR, STEADY_MIB = 1.02, 0.25
+# A mount caches these descriptors, up to PROCESS_CACHE_MAX and PROC_STATUS_FILES_MAX.
+CACHED_DESCRIPTORS = {r"anon_inode:\[pidfd\]": 256, r"/proc/\d+/status.*": 128}
 
 
 def of_machine(path):
@@ -34,8 +40,10 @@ def of_machine(path):
 
 
 def of_process(pid):
-    """What a process uses now; None when it is gone.  Not counted are pidfds, with which a mount
-    remembers up to 256 processes (fs/process.c)."""
+    """Return what a process uses now, or None if it has exited.  Cached descriptors count only above their limits.
+
+    "anon" omits the pages of programs and libraries, because the kernel can drop them and so hide a leak.  It
+    includes shared memory, in which a mount keeps its state for the next daemon."""
     try:
         directory = f"/proc/{pid}/fd/"
         links = []
@@ -46,9 +54,11 @@ def of_process(pid):
                 pass  # Closed meanwhile.
         with open(f"/proc/{pid}/status") as f:
             status = dict(line.split(":", 1) for line in f)
-        return {"rss": int(status["VmRSS"].split()[0]) / 1024, "anon": int(status["RssAnon"].split()[0]) / 1024,
-                "threads": int(status["Threads"]),
-                "fds": sum(link != "anon_inode:[pidfd]" for link in links)}
+        mib = {key: int(status[key].split()[0]) / 1024 for key in ("VmRSS", "RssAnon", "RssShmem", "VmSwap")}
+        n_cached = sum(min(limit, sum(bool(re.fullmatch(pattern, link)) for link in links))
+                       for pattern, limit in CACHED_DESCRIPTORS.items())
+        return {"rss": mib["VmRSS"], "anon": mib["RssAnon"] + mib["RssShmem"] + mib["VmSwap"],
+                "threads": int(status["Threads"]), "fds": len(links) - n_cached}
     except (OSError, KeyError):
         return None
 
@@ -106,6 +116,9 @@ class Series:
             factor *= max(1.0, slower)
         if last > first * factor + amount and last > middle:
             return f"{name} grew from {first:.1f} to {last:.1f} {unit}"
+        if self.quantity == "other" and middle > first * STEADY_FACTOR + STEADY_MIB and \
+                last > middle * STEADY_FACTOR + STEADY_MIB:
+            return f"{name} did not level off: {first:.1f}, {middle:.1f} and then {last:.1f} {unit}"
         return None
 
     def text(self):

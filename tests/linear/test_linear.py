@@ -5,6 +5,8 @@ random histories it says what a naive search through everything says.
     tests/linear/test_linear.py [--compare N]     N: how many small histories are compared
 """
 import argparse
+import contextlib
+import mmap
 import os
 import random
 import runpy
@@ -625,7 +627,7 @@ class Soak(unittest.TestCase):
 
     def test_growth_is_growth(self):
         s = self.series("other", lambda i: 20 + i * 0.1)
-        self.assertIn("resident without their peak grew", s.grew())
+        self.assertIn("own memory grew", s.grew())
         self.assertAlmostEqual(s.slope_per_hour(), 36.0, places=3)
         self.assertIn("resident", self.series("rss", lambda i: 20 + i).grew())
         self.assertIn("threads", self.series("threads", lambda i: 3 + i // 30).grew())
@@ -633,6 +635,24 @@ class Soak(unittest.TestCase):
         lines, wrong = growth.table({"node 1": {"other": s}})
         self.assertEqual(len(lines), 3)
         self.assertEqual(len(wrong), 1)
+
+    def test_slow_leak_fails_but_a_full_cache_or_one_burst_passes(self):
+        self.assertIn("did not level off", self.series("other", lambda i: 5 + i * 0.005).grew())
+        self.assertIsNone(self.series("other", lambda i: 5 + min(i, 150) * 0.015).grew())
+        self.assertIsNone(self.series("other", lambda i: 5 + 1.5 * (i > 220)).grew())
+
+    def test_cached_descriptors_count_only_above_their_limit(self):
+        before = growth.of_process(os.getpid())["fds"]
+        with contextlib.ExitStack() as files:
+            for n_more, n_counted in (128, 0), (3, 3):
+                for _ in range(n_more):
+                    files.enter_context(open("/proc/self/status"))
+                self.assertEqual(growth.of_process(os.getpid())["fds"], before + n_counted)
+
+    def test_shared_memory_counts_as_own_memory(self):
+        before = growth.of_process(os.getpid())["anon"]
+        with mmap.mmap(-1, 32 << 20, mmap.MAP_SHARED | mmap.MAP_POPULATE):
+            self.assertGreater(growth.of_process(os.getpid())["anon"], before + 16)
 
     def test_descriptors_are_those_that_stay(self):
         # Connections of the bench, open for half of the time, later for most of it.
@@ -711,9 +731,9 @@ for line in sys.stdin:
     print(flush=True)
 """
 
-    @staticmethod
-    def daemon():
-        """As a mount, it has no other process."""
+    def daemon(self):
+        """As a mount, this process is both the daemon and the supervisor."""
+        return self.popen.pid
 
     def __init__(self, directory):
         self.id = self.name = 1
@@ -748,6 +768,7 @@ class SoakSampler(unittest.TestCase):
             node = Leaking(directory)
             try:
                 r = SimpleNamespace(t=SimpleNamespace(directory=directory), gateways=[],
+                                    login_gateways=[SimpleNamespace(name="gateway", process=node.process)],
                                     c=SimpleNamespace(nodes={1: node}, mounts={"a": node}))
                 sampler = soak["Sampler"](r, 0, None)
                 for _ in range(45):
@@ -759,8 +780,9 @@ class SoakSampler(unittest.TestCase):
 
     def test_what_leaks_is_told(self):
         said = "\n".join(self.grown("leak"))
-        for who, what in (("node 1", "resident without"), ("node 1", "descriptors"), ("node 1", "threads"),
-                          ("node 1", "disk"), ("mount 1", "resident without"), ("mount 1", "threads")):
+        for who, what in (("node 1", "own memory"), ("node 1", "descriptors"), ("node 1", "threads"),
+                          ("node 1", "disk"), ("mount 1", "own memory"), ("mount 1", "threads"),
+                          ("supervisor 1", "own memory"), ("gateway", "own memory")):
             self.assertIn(f"{who}: {what}", said)
 
     def test_what_does_not_leak_is_not(self):
