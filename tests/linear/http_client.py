@@ -2,7 +2,7 @@
 """Clients of the HTTP API that write their history.
 
     http_client.py --gateways HOST:PORT,... --name PREFIX --clients N --locks NAME,... --ttl MS
-                   --seed N --log FILE [--results]        until SIGTERM
+                   --seed N --log FILE [--results] [--pause SECONDS]        until SIGTERM
 
 Each is a thread with an owner_id of its own, which it uses again and again, as the API allows.
 With --results, releases report a result, and every second client acquires its locks as a scheduled job.
@@ -41,6 +41,7 @@ class Client:
         self.gateways = options.gateways.split(",")
         self.locks = options.locks.split(",")
         self.ttl_ms = options.ttl
+        self.pause_s = options.pause
         self.random = random.Random(options.seed * 1000 + number)
         self.reports_results = options.results
         self.is_job = options.results and number % 2 == 0
@@ -170,7 +171,7 @@ class Client:
             self.change("release", lock, n, token)
 
     def run(self):
-        while not stopping.is_set():
+        while not stopping.wait(self.pause_s):
             self.cycle()
 
 
@@ -181,6 +182,7 @@ def main():
     for name in ("clients", "ttl", "seed"):
         parser.add_argument("--" + name, type=int, required=True)
     parser.add_argument("--results", action="store_true")
+    parser.add_argument("--pause", type=float, default=0)
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: stopping.set())
     writer = Writer(options.log, time.monotonic_ns)

@@ -17,4 +17,5 @@ if get_option('b_sanitize') == 'none'
   test('linear', find_program('test_linear.py'), suite: ['unit', 'slow'], priority: 10, timeout: 300)
   test('file_model', find_program('test_file_model.py'), suite: 'unit')
   test('logins', find_program('test_logins.py'), suite: 'unit')
+  test('soak_teams', find_program('test_teams.py'), suite: 'unit')
 endif

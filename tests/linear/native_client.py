@@ -2,7 +2,7 @@
 """Clients that speak the native protocol by hand (e2e/lib/wire.py), and write their history.
 
     native_client.py --nodes HOST:PORT,... --name PREFIX --clients N --locks NAME,... --ttl MS
-                     --seed N --log FILE [--tls DIR]      until SIGTERM
+                     --seed N --log FILE [--tls DIR] [--pause SECONDS]      until SIGTERM
 
 They read at any node, follower or leader, and repeat a command that was not answered under its
 old number, which must give its first result.
@@ -31,6 +31,7 @@ class Client:
                       (n.rsplit(":", 1) for n in options.nodes.split(","))]
         self.locks = options.locks.split(",")
         self.ttl_ms = options.ttl
+        self.pause_s = options.pause
         self.random = random.Random(options.seed * 1000 + number)
         self.w = writer
         self.tls = options.tls
@@ -151,7 +152,7 @@ class Client:
             self.w.answer(self.name, n, "unknown")
 
     def run(self):
-        while not stopping.is_set():
+        while not stopping.wait(self.pause_s):
             self.cycle()
         self.drop()
 
@@ -163,6 +164,7 @@ def main():
     for name in ("clients", "ttl", "seed"):
         parser.add_argument("--" + name, type=int, required=True)
     parser.add_argument("--tls")
+    parser.add_argument("--pause", type=float, default=0)
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: stopping.set())
     writer = Writer(options.log, time.monotonic_ns)

@@ -153,7 +153,7 @@ class Rig:
     def start_clients(self):
         self.start_helpers(self.c.addresses())
         self.start_run_users(getattr(self.options, "run_users", 0))
-        if self.login_gateways:
+        if self.login_gateways and self.options.users:
             self.start_user_client()
         for i in range(self.options.workers):
             self.start_worker(MOUNTS[i % len(MOUNTS)], STYLES[(i // len(MOUNTS)) % len(STYLES)])
@@ -214,18 +214,20 @@ class Rig:
         here = os.path.dirname(os.path.abspath(__file__))
         web = [lock_name(s, i) for s in ("http", "oexcl", "flock") for i in range(N_LOCKS[s])]
         own = [lock_name(s, i) for s in ("native", "http", "oexcl") for i in range(N_LOCKS[s])]
+        rate = getattr(self.options, "fixed_rate", None)
+        pause = ["--pause", str(1 / rate)] if rate else []
         self.helpers.append(Process(self.t, "http-clients", [
             os.path.join(here, "http_client.py"), "--gateways",
             ",".join(f"127.0.0.1:{g.port}" for g in self.gateways), "--name", "h", "--clients",
             str(self.options.http), "--locks", ",".join(web), "--ttl", str(self.ttl_ms), "--seed",
-            str(self.options.seed), "--log", os.path.join(self.directory, "http.hist"),
+            str(self.options.seed), "--log", os.path.join(self.directory, "http.hist"), *pause,
             *(["--results"] if getattr(self.options, "http_results", False) else [])],
             place=self.host["web"]))
         tls = self.c.tls("client/native")
         self.helpers.append(Process(self.t, "native-clients", [
             os.path.join(here, "native_client.py"), *(["--tls", tls] if tls else []), "--nodes", nodes, "--name", "n", "--clients",
             str(self.options.native), "--locks", ",".join(own), "--ttl", str(self.ttl_ms), "--seed",
-            str(self.options.seed), "--log", os.path.join(self.directory, "native.hist")],
+            str(self.options.seed), "--log", os.path.join(self.directory, "native.hist"), *pause],
             place=self.host["native"]))
 
     def start_user_client(self):
@@ -355,14 +357,17 @@ class Rig:
 
     # ---- the end ----
 
+    def correct_clocks(self):
+        for clock in self.clocks.values():
+            if self.uses_tls and abs(clock.wall_ns) > 3600 * 10**9:  # No certificate is valid at that time.
+                clock.set(0, clock.rate_ppm)
+
     def settle(self):
         """Everything runs again: what can make progress does."""
         self.network.link(None, None)
         for host in self.host.values():
             self.network.mtu(host, 1500)
-        for clock in self.clocks.values():
-            if self.uses_tls and abs(clock.wall_ns) > 3600 * 10**9:  # No certificate is valid at that time.
-                clock.set(0, clock.rate_ppm)
+        self.correct_clocks()
         for p in self.t.processes:
             p.cont()
         for node in self.c.nodes.values():
