@@ -243,6 +243,14 @@ static enum MHD_Result metrics(struct http_conn *c)
 
 /* ---- Requests -------------------------------------------------------------------------- */
 
+static void *on_uri(void *cls, const char *uri, struct MHD_Connection *mhd)
+{
+    (void)cls;
+    (void)mhd;
+    http_drop_query(uri);
+    return NULL;
+}
+
 static bool has_body(struct MHD_Connection *mhd)
 {
     const char *size =
@@ -310,8 +318,8 @@ static int start(struct endpoint *e, int fd)
         MHD_OPTION_EXTERNAL_LOGGER, on_log, e, MHD_OPTION_LISTEN_SOCKET, fd,
         MHD_OPTION_CONNECTION_LIMIT, ENDPOINT_CONNECTIONS_MAX, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
         CONNECTION_MEMORY, MHD_OPTION_CONNECTION_TIMEOUT, 0u, MHD_OPTION_NOTIFY_CONNECTION,
-        on_connection, e, MHD_OPTION_STRICT_FOR_CLIENT, 1, MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1,
-        MHD_OPTION_END);
+        on_connection, e, MHD_OPTION_URI_LOG_CALLBACK, on_uri, e, MHD_OPTION_STRICT_FOR_CLIENT, 1,
+        MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1, MHD_OPTION_END);
     if (e->mhd == NULL) {
         (void)close(fd); /* No data was written to the socket. */
         return -EIO;

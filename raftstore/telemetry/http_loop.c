@@ -101,6 +101,16 @@ int http_listen(const struct address *address,
     return fd;
 }
 
+/* ---- Requests -------------------------------------------------------------------------- */
+
+void http_drop_query(const char *uri)
+{
+    /* `uri` points into the connection's writable buffer, which libmicrohttpd parses next. */
+    char *mark = strchr((char *)(uintptr_t)uri, '?');
+    if (mark != NULL)
+        mark[1] = '\0';
+}
+
 /* ---- Event loop integration ------------------------------------------------------------ */
 
 static void on_idle(uv_idle_t *idle)

@@ -56,6 +56,15 @@ int http_listen(const struct address *address,
                 char *ret_address,
                 char **ret_message);
 
+/* Keep libmicrohttpd from parsing the query of a request. Every daemon must call this from its
+ * MHD_OPTION_URI_LOG_CALLBACK, after copying `uri` if it needs the query.
+ *
+ * Versions 1.0.0 to 1.0.8 misplace the read buffer if a long request line ends with a query and no
+ * header follows. If the last parameter has no value, as in "?a&b", the process crashes.
+ *
+ * @uri: the callback's argument, which is cut after its first '?'. */
+void http_drop_query(const char *uri);
+
 /* Start serving `mhd` on the loop. `hl` must be zeroed.
  *
  * Return: 0, or a negative errno if libmicrohttpd has no usable epoll descriptor. */

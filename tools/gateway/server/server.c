@@ -101,8 +101,10 @@ static void on_connection(void *cls,
 static void *on_uri(void *cls, const char *uri, struct MHD_Connection *mhd)
 {
     struct server *s = cls;
+    struct http_request *request = request_create(s->gw, uri);
     (void)mhd;
-    return request_create(s->gw, uri);
+    http_drop_query(uri);
+    return request;
 }
 
 static enum MHD_Result queue(struct http_request *request)
