@@ -15,6 +15,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 #include <unistd.h>
 
 #define SWEEP_MS       500
@@ -30,9 +31,10 @@
 /* Memory per open connection for request and response headers.  Fits a 20 KiB access token plus the
  * headers that browsers and proxies add. */
 #define CONNECTION_MEMORY ((size_t)32768)
-/* Maximum memory for the request line and headers.  Leaves room for the response headers. */
+/* Maximum memory for the request line and headers.  Leaves room for the response headers, without
+ * which libmicrohttpd 1.0.1 can crash while it rejects a chunk extension. */
 #define HEAD_MEMORY_MAX (CONNECTION_MEMORY - 4096)
-#define FIELD_MEMORY    ((size_t)64) /* libmicrohttpd's overhead per header. */
+#define FIELD_MEMORY    ((size_t)64) /* libmicrohttpd's overhead per header or cookie. */
 /* TLS 1.2 is enabled for proxies: by default nginx offers no later version to an upstream server.
  */
 #define TLS_PRIORITIES                                                                             \
@@ -139,7 +141,7 @@ static bool refuse_body(struct http_request *request)
 
 struct head {
     struct framing framing;
-    size_t memory; /* Connection memory that the request line and headers use. */
+    size_t cookie_bytes; /* Total size of the Cookie headers' values. */
 };
 
 static enum MHD_Result
@@ -148,8 +150,8 @@ on_field(void *cls, enum MHD_ValueKind kind, const char *name, const char *value
     struct head *head = cls;
     struct framing *f = &head->framing;
     (void)kind;
-    head->memory +=
-        strlen(name) + (value != NULL ? strlen(value) : 0) + strlen(": \r\n") + FIELD_MEMORY;
+    if (value != NULL && strcasecmp(name, MHD_HTTP_HEADER_COOKIE) == 0)
+        head->cookie_bytes += strlen(value);
     framing_add(f, name, value != NULL ? value : "");
     /* Reject obsolete line folding.  libmicrohttpd 0.9.75 appends a continuation line to the
      * previous header's name, which it reallocates after the received data.  "Content-: 9" followed
@@ -157,6 +159,19 @@ on_field(void *cls, enum MHD_ValueKind kind, const char *name, const char *value
     if (value != NULL && (uintptr_t)value < (uintptr_t)name)
         f->wrong = "header line folding is not allowed";
     return MHD_YES;
+}
+
+/* Return the connection memory that the request line and headers use: the bytes as received, with
+ * their white space, a record for each header and cookie, and libmicrohttpd's copy of the cookies. */
+static size_t head_memory(struct MHD_Connection *mhd, const struct head *head)
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_REQUEST_HEADER_SIZE);
+    int n_records = MHD_get_connection_values(mhd, MHD_HEADER_KIND, NULL, NULL) +
+                    MHD_get_connection_values(mhd, MHD_COOKIE_KIND, NULL, NULL);
+    if (info == NULL)
+        return SIZE_MAX;
+    return info->header_size + (size_t)n_records * FIELD_MEMORY + head->cookie_bytes;
 }
 
 static enum MHD_Result on_head(struct http_request *request,
@@ -173,10 +188,10 @@ static enum MHD_Result on_head(struct http_request *request,
     request->conn = conn;
     request->conn->request = request;
     conn_phase(request->conn, PHASE_BODY);
-    struct head head = {.memory = strlen(request->uri)};
+    struct head head = {0};
     (void)MHD_get_connection_values(mhd, MHD_HEADER_KIND, on_field, &head);
     const char *wrong = framing_problem(&head.framing, request->uri, version);
-    if (wrong == NULL && head.memory > HEAD_MEMORY_MAX)
+    if (wrong == NULL && head_memory(mhd, &head) > HEAD_MEMORY_MAX)
         wrong = "the request headers are too long: the limit is about 24 kB";
     router_head(request, method, wrong);
     http_users_identify(request);
