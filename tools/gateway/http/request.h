@@ -56,7 +56,7 @@ enum request_rate { REQUEST_RATE_SUBJECT, REQUEST_RATE_OWNER, REQUEST_RATE_ADDRE
 struct http_request {
     struct gateway *gw;
     TAILQ_ENTRY(http_request) large_link; /* In the queue of large bodies (server/server.c). */
-    /* The request's connection; NULL until the headers have arrived. */
+    /* The request's connection; NULL only if the server could not track it and will close it. */
     struct conn *conn;
     /* libmicrohttpd's handle for the connection; NULL until the headers have arrived. */
     struct MHD_Connection *mhd;

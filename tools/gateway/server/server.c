@@ -86,17 +86,35 @@ static void alert_old_tls_clients(struct MHD_Connection *mhd)
                                            GNUTLS_HOOK_PRE, on_hello);
 }
 
+/* Free a request that is complete, or whose connection is closing. */
+static void finish(struct http_request *request)
+{
+    struct conn *conn = request->conn;
+    if (conn != NULL)
+        conn->request = NULL;
+    if (request->mhd != NULL) { /* The headers have arrived. */
+        http_users_count(request);
+        conn_phase(conn, PHASE_IDLE);
+    }
+    request_abort(request);
+    request_destroy(request);
+}
+
 static void on_connection(void *cls,
                           struct MHD_Connection *mhd,
                           void **context,
                           enum MHD_ConnectionNotificationCode what)
 {
     struct server *s = cls;
+    struct conn *conn = *context;
     if (what == MHD_CONNECTION_NOTIFY_STARTED) {
         *context = conn_open(&s->conns, mhd);
         alert_old_tls_clients(mhd);
-    } else if (*context != NULL) {
-        conn_closed(*context);
+    } else if (conn != NULL) {
+        /* libmicrohttpd omits on_completed() if it finds a second error in a request. */
+        if (conn->request != NULL)
+            finish(conn->request);
+        conn_closed(conn);
     }
 }
 
@@ -104,7 +122,9 @@ static void *on_uri(void *cls, const char *uri, struct MHD_Connection *mhd)
 {
     struct server *s = cls;
     struct http_request *request = request_create(s->gw, uri);
-    (void)mhd;
+    request->conn = conn_of(mhd);
+    if (request->conn != NULL)
+        request->conn->request = request;
     http_drop_query(uri);
     return request;
 }
@@ -179,14 +199,11 @@ static enum MHD_Result on_head(struct http_request *request,
                                const char *method,
                                const char *version)
 {
-    struct conn *conn = conn_of(mhd);
     /* Do not execute a request on a connection that was shut down: the client cannot receive the
      * response. */
-    if (conn == NULL || conn->shut)
+    if (request->conn == NULL || request->conn->shut)
         return MHD_NO;
     request->mhd = mhd;
-    request->conn = conn;
-    request->conn->request = request;
     conn_phase(request->conn, PHASE_BODY);
     struct head head = {0};
     (void)MHD_get_connection_values(mhd, MHD_HEADER_KIND, on_field, &head);
@@ -263,15 +280,8 @@ static void on_completed(void *cls,
     (void)mhd;
     (void)code;
     *context = NULL;
-    if (request == NULL)
-        return;
-    if (request->conn != NULL) {
-        http_users_count(request);
-        request->conn->request = NULL;
-        conn_phase(request->conn, PHASE_IDLE);
-    }
-    request_abort(request);
-    request_destroy(request);
+    if (request != NULL)
+        finish(request);
 }
 
 /* Disable libmicrohttpd's URL decoding, because escaped slashes are significant. */
