@@ -39,11 +39,13 @@ def answers(port):
             equal(status, 405, f"{method} {path}")
             equal(headers["Allow"], "GET, HEAD", f"{method} {path}: Allow")
         equal(telemetry.get(port, path, body="x")[0], 413, f"{path} with a body")
-    for path in ("/", "/metrics/", "/metric", "/metrics/x", "//metrics", "/x" * 1000, "/%00",
+    for path in ("/", "/metrics/", "/metric", "/metrics/x", "//metrics", "/x" * 1000,
                  "/../metrics", "/healthz%2f"):
         status, _, text = telemetry.get(port, path)
         equal(status, 404, path[:40])
         check("/metrics" in text, f"404: {text!r}")
+    status = telemetry.get(port, "/%00")[0]
+    check(status in (400, 404), f"/%00: {status}")  # libmicrohttpd rejects it itself since 1.0.3.
     telemetry.metrics(port)  # As the strict reader wants it.
 
 

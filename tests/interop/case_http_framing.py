@@ -87,6 +87,9 @@ def table(g):
 # Since 1.0 the library rejects these itself with an HTML page, and redirects a path with a space to its %20 form.
 REFUSED_BY_LIBRARY = {"another coding": 400, "identity": 400, "a space before the colon": 400,
                       "a line that ends with CR": 400, "no host": 400, "a space": 301}
+# Version 1.0.10, which the tarball and the image bundle, also rejects repeated headers itself.
+REFUSED_BY_1_0_10 = {**REFUSED_BY_LIBRARY, "another coding": 501, "identity": 501, "two sizes": 400, "two codings": 400,
+                     "two hosts": 400}
 # libmicrohttpd 0.9.75 appends a continuation line to the previous header's name, which yields a length that other
 # parsers do not see, so the request is rejected. 1.0 appends it to the value, as RFC 9112 specifies: the request has no
 # length and no body, and the following "0" is an invalid request.
@@ -95,7 +98,9 @@ JOINED_BY_LIBRARY = ("a length in two lines", "chunks in two lines")
 
 def framing(g):
     """Ambiguous framing is rejected, and the bytes that follow are not parsed as a request."""
-    new = g.library_version() >= (1, 0, 0)
+    version = g.library_version()
+    new = version >= (1, 0, 0)
+    refused = REFUSED_BY_1_0_10 if version >= (1, 0, 10) else REFUSED_BY_LIBRARY if new else {}
     body = json.dumps(ACQUIRE).encode()
     behind = request("GET", "/healthz")
     post = b"POST /locks/acquire HTTP/1.1\r\n"
@@ -118,8 +123,8 @@ def framing(g):
         with g.socket() as s:
             s.sendall(head + b"\r\n0\r\n\r\n" + body + behind)
             a = read_answer(s)
-            if new and what in REFUSED_BY_LIBRARY:
-                equal(a.status, REFUSED_BY_LIBRARY[what], f"{what}: libmicrohttpd's response: {a}")
+            if what in refused:
+                equal(a.status, refused[what], f"{what}: libmicrohttpd's response: {a}")
             else:
                 problem(a, 400, "bad-request", what)
             if new and what in JOINED_BY_LIBRARY:
