@@ -16,6 +16,8 @@ its own deadline, which is a little earlier); end a hold of a session, unless a 
 that it stood; end a hold whose client was not told of it (then the client
 library takes it back; the plain "native" client does not), or asked for its release and was not
 answered, and a hold of a session whose client was killed.  An indeterminate operation stays pending for ever.
+A read may omit a hold of a session that can have lapsed.  That hold still excludes others, because the
+session can resume.
 
 Five facts keep the search small, none changes its verdict (test_linear.py compares it with a naive
 one that tries everything):
@@ -36,6 +38,8 @@ from history import FOREVER, MS
 # pending operations may act first although nothing demands it.
 PASSES = ((24, 4, False), (256, 12, True), (20000, 1 << 30, True))
 WAITER_NS = 120 * 1000 * MS  # A waiter whose end nobody was told of may stand in the queue so long.
+# The earliest time after a grant at which its session can lapse: half of the default session TTL of tests/chaos.
+LAPSE_NS = 2000 * MS
 OWNERS = ("http", "native")  # The client names the owner, and acquires what it holds once more.
 MOUNTS = ("oexcl", "mkdir", "link", "rename", "flock", "fcntl", "inode", "wait")
 
@@ -147,6 +151,11 @@ class Search:
         return "at" in op.keys and op.keys["at"] == grant.keys.get("at") and self.now >= min(
             self.given_up.get((grant.client, grant.n), FOREVER), self.ends.get(grant.client, FOREVER))
 
+    def may_omit(self, h, op):
+        """A lapsed session's holds look released, and return if it resumes (raftstore/lock/grant/lapsed.c)."""
+        grant = self.by_id[h.grant]
+        return grant.ttl is None and op.resp >= grant.inv + LAPSE_NS and h.token not in dict(op.tokens)
+
     # ---- the lock ----
 
     def conflicts(self, h, op, lock=None):
@@ -178,6 +187,7 @@ class Search:
                 return True
             if op.keys.get("some"):
                 return any(self.owner_fits(h, op) for h in held)
+            held = [h for h in held if not self.may_omit(h, op)]
             if not op.tokens and all(self.hides(h, op) for h in held):
                 return True
             return (len(held) == len(op.tokens) and
@@ -408,11 +418,13 @@ class Search:
                      for d in self.act(c, a, stack)]
         else:
             wanted = dict(op.tokens)
-            found = self.clear([c], lambda h: h.lock == op.lock and h.token and
-                               h.token not in wanted, stack)
+
+            def contradicts(h):
+                return h.lock == op.lock and h.token not in wanted and not self.may_omit(h, op)
+            found = self.clear([c], lambda h: h.token and contradicts(h), stack)
             for token, client in op.tokens:
                 found = [e for d in found for e in self.show(d, op, token, client, stack)]
-            found = self.clear(found, lambda h: h.lock == op.lock and h.token not in wanted, stack)
+            found = self.clear(found, contradicts, stack)
         return [d if op.id in d.done else d._replace(done=d.done | {op.id})
                 for d in found if op.id in d.done or self.explained(d, op)]
 

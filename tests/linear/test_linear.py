@@ -128,6 +128,25 @@ class Hand(unittest.TestCase):
         self.bad(text.format(3, "m2"))
         self.bad(text.format(6.5, "m1"))
 
+    def test_a_lapsed_hold_looks_released_but_cannot_return_after_a_rival(self):
+        text = """
+            0 i a 1 acquire k by=flock at=m1
+            2 r a 1 ok token=1
+            {0} i b 1 {1}
+            {0}.5 r b 1 ok {2}
+            6000 i a 2 check k by=flock of=1 token=1
+            6001 r a 2 ok"""
+        self.good(text.format(4000, "read k by=flock at=m2", "tokens="))
+        self.bad(text.format(1000, "read k by=flock at=m2", "tokens="))
+        self.bad(text.format(4000, "acquire k by=flock at=m2", "token=2"))
+
+    def test_a_read_cannot_omit_a_lease_that_is_still_valid(self):
+        self.bad("""
+            0 i a 1 acquire k by=oexcl at=m1 ttl_ms=10000
+            2 r a 1 ok token=1
+            4000 i b 1 read k by=oexcl at=m2
+            4001 r b 1 ok tokens=""")
+
     def test_renewal_moves_the_end(self):
         text = """
             0 i a 1 acquire k by=http ttl_ms=100
