@@ -1,181 +1,71 @@
 #!/usr/bin/python3
-"""A loaded cluster keeps its locks, waiters and history while its packages are upgraded and one host is rolled back.
+"""A loaded cluster keeps its locks, waiters, history and logins while its packages are upgraded and rolled back.
 
     upgrade_cluster.py BUILDDIR DIR
 
-The steps are those of docs/operations/upgrade.md, on four hosts with a real systemd.  tests/deploy/packages provides
-DIR, a Debian system with python3, iproute2 and the old packages installed.  Both sets of packages are in its directory
-/home/new/holdfast.  DIR is not modified.  The mounts have lost=, so a wrong signal ends a job and fails the test.
-The old packages must have wait directories, which requires version 0.8.0 or later.
+The steps are those of docs/operations/upgrade.md, on four hosts with a real systemd and a mount each.  The hosts a, b
+and c are nodes.  The gateways on b and web serve HTTPS with local passwords, and that on c needs no login.
+
+tests/deploy/packages provides DIR, a Debian system with python3, iproute2 and the old packages installed.  Both sets of
+packages are in its directory /home/new/holdfast.  DIR is not modified.  The mounts have lost=, so a wrong signal ends a
+job and fails the test.  The old packages must have wait directories, which requires version 0.8.0 or later.
 """
 import contextlib
 import json
-import os
-import shutil
+import re
 import subprocess
+import time
 
 from booted import Booted
 from cluster import Failed, check, equal, run_case, wait_for
 from invitations import connect, invite
-from released import RELEASES
 from upgrade_services import APT
+from upgrade_workload import (CLIENTS, LIBRARY_LOCKERS, LIMIT_S, MOUNT_LOCKERS, UNTIL_STOP, Job, Logins, Workload,
+                              client_settings, copy_clients, query, succeeds)
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-LIBRARY = "tools/clients/python"
-# Each command waits for a lock, and runs its arguments while it holds the lock.
-MOUNT_LOCKERS = {"flock": "flock /locks/{}", "run": "holdfast run /locks/{} --", "wait": "sh -e with-wait {}"}
-HTTP_LOCKERS = {f"{age}-library": f"env PYTHONPATH=/root/{age} python3 with_lock.py {{}}" for age in ("old", "new")}
-WITH_LOCK = """import holdfast, subprocess, sys
-with holdfast.Client("http://127.0.0.1:8080").lock(sys.argv[1], wait=3000):
-    subprocess.run(sys.argv[2:], check=True)
-"""
-# The final write fails if the descriptor has lost its lock.
-WITH_WAIT = 'exec 9<>"/locks/.wait=forever/$1"; shift; "$@"; echo renew >&9\n'
+PASSWORDS, POLICY = "/etc/holdfast/passwords", "/etc/holdfast/gateway-policy.json"
+# The times are long enough for a busy machine, and much shorter than the test, so every lock depends on its renewals.
+MOUNT_OPTIONS = "lost=TERM,grace=5s,ttl=60s,session_ttl=60s,timeout=60s"
 UNTIL_SIGNAL = "trap 'echo signaled; exit' TERM; echo held; while :; do sleep 1; done\n"
 UNTIL_RELEASE = """exec 9<>/locks/.wait=forever/{}
 echo held
 until [ -e release ]; do sleep 1; done
 echo release >&9
 until [ -e close ]; do sleep 1; done"""
-# Two concurrent holders would print the same number.
-INCREMENT = "sh -ec 'n=$(cat /locks/count); echo $((n + 1)) >/locks/count; echo $n'"
-
-
-def query(host, command):
-    return json.loads(host.run(f"holdfast {command} --json").stdout)
-
-
-def succeeds(host, command):
-    return host.run(command, status=None).returncode == 0
-
-
-def copy_libraries(host):
-    """Give the host the current Python library and that of the installed version."""
-    commit = RELEASES.get(host.run("holdfast --version").stdout.split()[1], "HEAD")
-    archive = subprocess.check_output(["git", "-C", ROOT, "archive", "--prefix=old/", f"{commit}:{LIBRARY}"])
-    subprocess.run(["tar", "-C", host.root + "/root", "-x"], input=archive, check=True)
-    shutil.copytree(os.path.join(ROOT, LIBRARY), host.root + "/root/new")
-    host.write("/root/with_lock.py", WITH_LOCK)
-
-
-class Job:
-    """A shell script that runs in the background until it finishes or one of its commands fails."""
-
-    def __init__(self, host, name, script):
-        self.host, self.name = host, name
-        host.write(f"/root/{name}", script + "\n")
-        host.run(f"(sh -e {name}; echo $? >{name}.status) >{name}.out 2>{name}.err &")
-
-    def read(self, suffix):
-        with contextlib.suppress(FileNotFoundError), open(f"{self.host.root}/root/{self.name}.{suffix}") as f:
-            return f.read()
-        return ""
-
-    def has_finished(self):
-        status = self.read("status").strip()
-        check(status in ("", "0"), f"{self.name} exited with {status}: {self.read('err')}")
-        return status == "0"
-
-    def output(self):
-        check(not self.has_finished(), f"{self.name} finished early")
-        return self.read("out")
-
-
-class History:
-    """Each step adds a scheduled run, a failed run and an abandoned wait, and no earlier record may disappear."""
-
-    def __init__(self, admin):
-        self.admin, self.n_runs, self.tokens = admin, 0, set()
-        self.exists = succeeds(admin, "holdfast history --help")  # The old packages may predate it.
-
-    def listed(self, name):
-        return {record["token"] for record in query(self.admin, f"history {name} --limit 65535")["records"]}
-
-    def verify(self):
-        if not self.exists:
-            return
-        self.admin.run("holdfast run --at-least 10ms /locks/step -- true")
-        self.admin.run("holdfast run /locks/step -- false", status=1)
-        self.admin.run("flock --wait 1 /locks/queue true", status=1)
-        self.n_runs += 2
-        wait_for("a record of each run", 90, lambda: len(self.listed("step")) == self.n_runs, pause=0.5)
-        wait_for("all earlier records", 90, lambda: self.tokens <= self.listed(""), pause=0.5)
-        self.tokens = self.listed("")
-        self.admin.run("holdfast history --summary")
-
-
-class Workload:
-    """Each kind of client on each host holds one lock, waits for a second, and repeatedly contends for a third."""
-
-    def __init__(self, hosts, gateways):
-        self.hosts, self.admin = hosts, hosts[0]
-        self.holders, self.waiters, self.contenders = [], [], []
-        self.history = History(self.admin)
-        self.admin.run("echo 0 >/locks/count")
-        self.token = query(self.admin, "acquire queue --ttl 1h")["token"]
-        for host in hosts:
-            for kind, locker in (MOUNT_LOCKERS | (HTTP_LOCKERS if host in gateways else {})).items():
-                name, lock = f"{kind}-{host.name}", locker.format
-                self.holders.append(Job(host, f"holder-{name}",
-                                        lock(name) + " sh -c 'echo held; until [ -e stop ]; do sleep 1; done'"))
-                self.waiters.append(Job(host, f"waiter-{name}", lock("queue") + " echo granted"))
-                self.contenders.append(Job(host, f"contender-{name}",
-                                           f"until [ -e stop ]; do {lock('contended')} {INCREMENT}; "
-                                           f"sleep {1 if kind in HTTP_LOCKERS else 0.1}; done"))
-        wait_for("the holders", 90, lambda: all(job.output() for job in self.holders), pause=0.2)
-        self.initial_tokens, self.initial_queue = self.tokens(), self.queue()
-        equal(len(self.initial_tokens), len(self.holders) + 1, "the number of held locks")
-
-    def tokens(self):
-        return {lock["path"]: [hold["token"] for hold in lock["holds"]] for lock in query(self.admin, "ls")["locks"]
-                if not lock["path"].startswith(("contended", "count", "step", "to-stop-", "to-release-"))}
-
-    def queue(self):
-        """Wait until every waiter is queued, and return the order of those that do not use HTTP.
-
-        Without a wait lease, an HTTP waiter joins the back of the queue when its gateway restarts."""
-        def complete_queue():
-            equal([job.name for job in self.waiters if job.output()], [], "waiters that were granted a held lock")
-            waiters = query(self.admin, "show queue")["waiters"]
-            return len(waiters) == len(self.waiters) and waiters
-        return [(waiter["host"], waiter["pid"]) for waiter in wait_for("all waiters", 90, complete_queue, pause=0.5)
-                if "via" not in waiter]
-
-    def verify(self, step):
-        print(step, flush=True)
-        for job, before in [(job, job.output()) for job in self.contenders]:
-            wait_for(f"progress of {job.name}", 90, lambda: job.output() != before, pause=0.2)
-        equal([job.name for job in self.holders if job.has_finished()], [], "holders that have exited")
-        equal(self.tokens(), self.initial_tokens, "the fencing tokens of the held locks")
-        equal(self.queue(), self.initial_queue, "the order of the waiters")
-        self.history.verify()
-
-    def finish(self):
-        self.admin.run(f"holdfast release queue --token {self.token}")
-        for host in self.hosts:
-            host.run("touch stop")
-        for job in self.holders + self.waiters + self.contenders:
-            wait_for(f"{job.name} to finish", 90, job.has_finished, pause=0.2)
-        equal({job.read("out") for job in self.waiters}, {"granted\n"}, "the output of the waiters")
-        numbers = sorted(int(line) for job in self.contenders for line in job.read("out").split())
-        equal(numbers, list(range(int(self.admin.read("/locks/count")))), "the values of the counter")
-        print(f"{len(self.holders)} holders, {len(self.waiters)} waiters, {len(numbers)} increments, "
-              f"{len(self.history.tokens)} history records")
 
 
 def prepare_mount(host: Booted) -> None:
-    """Enable lost= on the host's mount, and install the scripts of its jobs."""
-    host.run("systemctl stop holdfast-mount@locks && echo lost=TERM,grace=5s >>/etc/holdfast/mounts/locks.conf && "
+    """Set the options of the host's mount, and install the scripts of its jobs."""
+    host.run(f"systemctl stop holdfast-mount@locks && echo {MOUNT_OPTIONS} >>/etc/holdfast/mounts/locks.conf && "
              "systemctl start holdfast-mount@locks")
     host.write("/root/until-signal", UNTIL_SIGNAL)
-    host.write("/root/with-wait", WITH_WAIT)
+    copy_clients(host)
+
+
+def add_local_users(first: Booted, second: Booted) -> list[str]:
+    """Add users to one gateway, and copy its files to the other, as the manual describes.  Return all logins."""
+    first.run("holdfast gateway add-user shop")
+    logins = [line for line in first.read(PASSWORDS).splitlines() if line.startswith(("app:", "shop:"))]
+    equal(len(logins), 2, "the number of plaintext passwords")
+    password = "stored-only-as-a-hash"
+    digest = subprocess.check_output(["openssl", "passwd", "-6", password], text=True).strip()
+    first.run(f"echo 'hashed:{digest}' >>{PASSWORDS} && holdfast gateway add-user hashed")
+    for path in (PASSWORDS, POLICY):
+        second.write("/root/copy", first.read(path))
+        second.run(f"cat copy >{path}")
+    second.run("systemctl reload holdfast-gateway")
+    return [*logins, f"hashed:{password}"]
+
+
+def login_status(host: Booted, url: str, login: str) -> int:
+    return int(host.run(client_settings([url]) + f"{CLIENTS} login {url} '{login}'").stdout)
 
 
 def start_holder(host: Booted, prefix: str, script: str) -> Job:
     """Start a script in which {} stands for the name of the job and of its lock."""
     name = f"{prefix}-{host.name}"
     job = Job(host, name, script.format(name))
-    wait_for(f"{job.name} to hold its lock", 90, job.output, pause=0.2)
+    wait_for(f"{job.name} to hold its lock", LIMIT_S, job.output, pause=0.2)
     return job
 
 
@@ -183,7 +73,7 @@ def check_only_a_loss_signals(admin, job):
     """The upgraded daemon must still know the jobs that started under the old one."""
     equal(job.output(), "held\n", f"the output of {job.name}")
     admin.run(f"holdfast break {job.name} --token {query(admin, f'show {job.name}')['holds'][0]['token']}")
-    wait_for(f"the signal for {job.name}", 90, lambda: "signaled" in job.read("out"), pause=0.2)
+    wait_for(f"the signal for {job.name}", LIMIT_S, lambda: "signaled" in job.read("out"), pause=0.2)
     job.host.run(f"true 9<>/locks/.wait=60s/{job.name}")
 
 
@@ -193,80 +83,195 @@ def check_old_descriptor_can_be_released(rival: Booted, job: Job) -> None:
     job.host.run("touch release")
     rival.run(f"flock --wait 60 /locks/{job.name} true")
     job.host.run("touch close")
-    wait_for(f"{job.name} to finish", 90, job.has_finished, pause=0.2)
+    wait_for(f"{job.name} to finish", LIMIT_S, job.has_finished, pause=0.2)
 
 
 def install(host, age):
     """Install the old or the new packages, and wait until every daemon runs the installed program."""
-    host.run(f"{APT} --allow-downgrades install /home/new/holdfast/{age}/*.deb", seconds=300)
+    host.run(f"{APT} --allow-downgrades install /home/new/holdfast/{age}/*.deb", seconds=600)
     outdated = "ls -l /proc/[0-9]*/exe | grep 'sbin/.*holdfast.*(deleted)'"
-    wait_for(f"the {age} daemons on {host.name}", 60, lambda: not succeeds(host, outdated), pause=0.5)
+    wait_for(f"the {age} daemons on {host.name}", LIMIT_S, lambda: not succeeds(host, outdated), pause=0.5)
 
 
 def wait_until_healthy(admin):
-    admin.run("timeout 60 sh -c 'until holdfast status --check; do sleep 1; done'")
+    admin.run(f"timeout {LIMIT_S} sh -c 'until holdfast status --check; do sleep 1; done'", seconds=2 * LIMIT_S)
 
 
-def install_on_node(nodes, node_id, age):
-    nodes[1].run(f"holdfast member check {node_id}")
-    nodes[node_id].run("systemctl stop holdfastd")
-    install(nodes[node_id], age)
-    nodes[node_id].run("systemctl start holdfastd")
-    wait_until_healthy(nodes[1])
+class Site:
+    """The four hosts, set up with the old packages and under load."""
+
+    def __init__(self, hosts):
+        self.hosts = a, b, c, web = hosts
+        self.admin, self.web, self.nodes = a, web, {1: a, 2: b, 3: c}
+        self.address = address = dict(zip(hosts, connect(hosts)))
+        a.run(f"holdfast cluster create --name {address[a]}")
+        for host in (b, c):
+            host.run(f"holdfast cluster join {invite(a, 'node')} --name {address[host]}")
+        web.run(f"holdfast cluster join {invite(a, 'mount')}")
+        c.run(f"holdfast cluster join {invite(a, 'gateway')}")
+        for host in (b, web):
+            host.run(f"holdfast cluster join {invite(a, f'gateway --name {address[host]}')}")
+        self.urls = [f"https://{address[host]}:8443" for host in (b, web)]
+        self.local_logins = app, shop, _ = add_local_users(b, web)
+        for host in self.nodes.values():  # Without the default delay of 10 minutes, only --hold keeps the level.
+            host.run("echo level-wait 1s >>/etc/holdfast/node.conf")
+        for host in hosts:
+            prepare_mount(host)
+            host.write("/root/ca.crt", b.read("/etc/holdfast/tls-gateway/ca.crt"))
+        self.workload = Workload(hosts, {b: client_settings(self.urls, app),
+                                         c: client_settings(["http://127.0.0.1:8080"]),
+                                         web: client_settings(self.urls[::-1], shop)})
+        self.workload.logins.append(Logins(a, "local-logins", self.urls, self.local_logins))
+        self.old_level = self.level()
+
+    def level(self):
+        return query(self.admin, "cluster level")["level"]
+
+    def verify(self, step):
+        self.workload.verify(f"{step} (level {self.level()})")
+        # The attempt comes from c, because version 0.9.0 throttles all logins from an address that sends wrong ones.
+        for url in self.urls:
+            equal(login_status(self.nodes[3], url, "shop:not-the-right-password"), 401, f"a wrong password at {url}")
+
+    def install_on_node(self, node_id, age):
+        self.admin.run(f"holdfast member check {node_id}")
+        self.nodes[node_id].run("systemctl stop holdfastd")
+        install(self.nodes[node_id], age)
+        self.nodes[node_id].run("systemctl start holdfastd")
+        wait_until_healthy(self.admin)
+
+
+def upgrade_with_the_level_held(site):
+    wait_until_healthy(site.admin)
+    site.admin.run("holdfast backup save before-upgrade.tar.gz && holdfast cluster level --hold")
+    leader = query(site.admin, "member list")["leader"]
+    for node_id in sorted(site.nodes, key=lambda each: each == leader):
+        site.install_on_node(node_id, "new")
+        site.verify(f"upgraded node {node_id}")
+    install(site.web, "new")
+    site.verify("upgraded the gateway and the mount on web")
+
+
+def roll_back_and_forward(site):
+    admin = site.admin
+    site.install_on_node(2, "old")
+    wait_for("node 2 to lead", LIMIT_S, lambda: query(admin, "member list")["leader"] == 2
+             or succeeds(admin, "holdfast leader transfer 2"), pause=0.5)
+    site.verify("rolled back node 2 with its mount and gateway, and made it the leader")
+    install(site.web, "old")
+    site.verify("rolled back the gateway and the mount on web")
+
+    admin.run("holdfast cluster level --release")
+    wait_for("node 1 to lead", LIMIT_S, lambda: query(admin, "member list")["leader"] == 1
+             or succeeds(admin, "holdfast leader transfer 1"), pause=0.5)
+    time.sleep(3)  # Longer than level-wait, so that a level that wrongly rises has done so.
+    site.verify("released the hold while node 2 is old")
+    equal(site.level(), site.old_level, "the feature level with an old node")
+    admin.run("holdfast cluster level --hold")
+
+    site.install_on_node(2, "new")
+    site.verify("upgraded node 2 again")
+    install(site.web, "new")
+    site.verify("upgraded web again")
+
+
+def raise_the_level(site):
+    held = query(site.admin, "cluster level")
+    equal(held["level"], site.old_level, "the held feature level")
+    site.admin.run("holdfast cluster level --release")
+    wait_for("the newest level", LIMIT_S, lambda: site.level() == held["level_newest"], pause=0.5)
+    site.verify("released the hold")
+    # The waiters of this gateway retry, while those of the others keep their earlier requests.
+    site.nodes[2].run("systemctl restart holdfast-gateway")
+    site.verify("restarted a gateway")
+
+
+def roll_back_a_gateway_with_cluster_users(site):
+    """A gateway can be rolled back at any level, once its own files have the logins of the cluster's users."""
+    web, workload = site.web, site.workload
+    login = site.admin.run("holdfast user add ci --path builds").stdout.strip()
+    workload.logins.append(Logins(site.admin, "cluster-logins", site.urls, [login]))
+    # This holder knows only the gateway that is rolled back, and holds its lock until the workload finishes.
+    holder = Job(web, "holder-ci", client_settings(site.urls[1:], login)
+                 + LIBRARY_LOCKERS["old-library"].format("builds/ci") + UNTIL_STOP)
+    wait_for("the cluster's user to hold a lock", LIMIT_S, holder.output, pause=0.2)
+    workload.holders.append(holder)
+    workload.initial_tokens["builds/ci"] = workload.tokens()["builds/ci"]
+    site.verify("added a cluster user")
+
+    policy = json.loads(web.read(POLICY))
+    policy["roles"]["builds"] = {"allow": [{"verbs": ["read", "acquire"], "paths": ["/builds"]}]}
+    policy["bindings"].append({"subject": "ci", "roles": ["builds"]})
+    web.write("/root/copy", json.dumps(policy))
+    web.run(f"cat copy >{POLICY} && echo '{login}' >>{PASSWORDS}")
+    install(web, "old")
+    site.verify("rolled back the gateway and the mount on web")
+    install(web, "new")
+    site.verify("upgraded web again")
+
+
+def check_old_node_is_rejected(site):
+    """After the level has risen, an old node cannot rejoin, and the attempt harms neither it nor the cluster."""
+    host = site.nodes[3]
+    site.admin.run("holdfast member check 3")
+    host.run("systemctl stop holdfastd")
+    install(host, "old")
+    host.run("systemctl start --no-block holdfastd")
+    reason = wait_for("the old node to log why it cannot run", LIMIT_S,
+                      lambda: re.search(f".*feature level {site.level()}.*", host.journal("holdfastd")), pause=1)
+    print("    " + reason[0])
+    site.verify("tried to roll back node 3")
+    check(not succeeds(site.admin, "holdfast member check 2"), "the old node counts toward the quorum")
+    host.run("systemctl stop holdfastd")
+    install(host, "new")
+    host.run("systemctl start holdfastd")
+    wait_until_healthy(site.admin)
+    site.verify("upgraded node 3 again")
+
+
+def check_restore_returns_to_the_old_version(site):
+    """The backup from before the upgrade is the way back after the level has risen."""
+    admin = site.admin
+    last_token = query(admin, "acquire before-restore --ttl 1s")["token"]
+    for host in site.nodes.values():
+        host.run("systemctl disable --now holdfastd")
+    for host in site.hosts:
+        install(host, "old")
+    admin.run("holdfast backup restore before-upgrade.tar.gz --yes --wait 1s")  # All holders have exited.
+    for node_id in (2, 3):
+        site.nodes[node_id].run(f"holdfast cluster join {site.address[admin]}:7100")
+    wait_until_healthy(admin)
+    equal(site.level(), site.old_level, "the feature level after the restore")
+    check(query(admin, "acquire after-restore --ttl 1s")["token"] > last_token, "the fencing tokens have fallen")
+    for host in site.hosts:
+        wait_for(f"a lock on {host.name}", LIMIT_S, lambda: succeeds(host, "flock /locks/restored true"), pause=1)
+    logins = Logins(admin, "restored-logins", site.urls, site.local_logins)
+    logins.verify()
+    print(f"restored the backup with the old version\n    {logins.summary()}")
 
 
 def upgrade(hosts):
-    a, b, c, web = hosts
-    nodes, gateways = {1: a, 2: b, 3: c}, [b, web]
-    address = dict(zip(hosts, connect(hosts)))
-    a.run(f"holdfast cluster create --name {address[a]}")
-    for host in (b, c):
-        host.run(f"holdfast cluster join {invite(a, 'node')} --name {address[host]}")
-    web.run(f"holdfast cluster join {invite(a, 'mount')}")
-    for host in gateways:
-        host.run(f"holdfast cluster join {invite(a, 'gateway')}")
-        copy_libraries(host)
-    for host in nodes.values():  # Without the default delay of 10 minutes, only --hold keeps the level from rising.
-        host.run("echo level-wait 1s >>/etc/holdfast/node.conf")
-    for host in hosts:
-        prepare_mount(host)
+    site = Site(hosts)
     jobs_to_stop = [start_holder(host, f"to-stop-{kind}", MOUNT_LOCKERS[kind] + " sh until-signal")
                     for host in hosts for kind in ("flock", "wait")]
     jobs_to_release = [start_holder(host, "to-release", UNTIL_RELEASE) for host in hosts]
-    workload = Workload(hosts, gateways)
-    level = query(a, "cluster level")["level"]
-    workload.verify(f"started at level {level}")
-
-    wait_until_healthy(a)
-    a.run("holdfast snapshot save locks.db && holdfast cluster level --hold")
-    leader = query(a, "member list")["leader"]
-    for node_id in sorted(nodes, key=lambda each: each == leader):
-        install_on_node(nodes, node_id, "new")
-        workload.verify(f"upgraded node {node_id}")
-    install(web, "new")
-    workload.verify("upgraded the host without a node")
-
-    install_on_node(nodes, 2, "old")
-    wait_for("node 2 to lead", 60, lambda: query(a, "member list")["leader"] == 2
-             or succeeds(a, "holdfast leader transfer 2"), pause=0.5)
-    workload.verify("rolled back node 2 with its mount and gateway, and made it the leader")
-    install_on_node(nodes, 2, "new")
-    workload.verify("upgraded node 2 again")
-
-    held = query(a, "cluster level")
-    equal(held["level"], level, "the held feature level")
-    a.run("holdfast cluster level --release")
-    wait_for("the newest level", 90, lambda: query(a, "cluster level")["level"] == held["level_newest"], pause=0.5)
-    workload.verify(f"reached level {held['level_newest']}")
-    b.run("systemctl restart holdfast-gateway")  # Its waiters retry, while those on `web` keep their earlier requests.
-    workload.verify("restarted a gateway")
+    site.verify("started")
+    upgrade_with_the_level_held(site)
+    roll_back_and_forward(site)
+    raise_the_level(site)
+    has_risen = site.level() > site.old_level  # Not if the old packages are today's under a lower version.
+    roll_back_a_gateway_with_cluster_users(site)
+    if has_risen:
+        check_old_node_is_rejected(site)
     for job in jobs_to_stop:
-        check_only_a_loss_signals(a, job)
+        check_only_a_loss_signals(site.admin, job)
     for job in jobs_to_release:
-        check_old_descriptor_can_be_released(a, job)
-    workload.verify("stopped two jobs and released a wait descriptor on each host")
-    a.run("holdfast backup check locks.db && holdfast backup save after-upgrade.tar.gz")
-    workload.finish()
+        check_old_descriptor_can_be_released(site.admin, job)
+    site.verify("stopped two jobs and released a wait descriptor on each host")
+    site.admin.run("holdfast backup check before-upgrade.tar.gz && holdfast backup save after-upgrade.tar.gz")
+    site.workload.finish()
+    if has_risen:
+        check_restore_returns_to_the_old_version(site)
 
 
 def main(t):
