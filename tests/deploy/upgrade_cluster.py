@@ -49,12 +49,21 @@ def add_local_users(first: Booted, second: Booted) -> list[str]:
     equal(len(logins), 2, "the number of plaintext passwords")
     password = "stored-only-as-a-hash"
     digest = subprocess.check_output(["openssl", "passwd", "-6", password], text=True).strip()
-    first.run(f"echo 'hashed:{digest}' >>{PASSWORDS} && holdfast gateway add-user hashed")
+    first.run(f"echo 'hashed:{digest}' >>{PASSWORDS} && holdfast gateway add-user hashed --role user")
     for path in (PASSWORDS, POLICY):
         second.write("/root/copy", first.read(path))
         second.run(f"cat copy >{path}")
-    second.run("systemctl reload holdfast-gateway")
+    second.run("systemctl restart holdfast-gateway")  # A reload of 0.9.0 needs procps, which the host lacks.
     return [*logins, f"hashed:{password}"]
+
+
+def add_login_to_files(host: Booted, login: str) -> None:
+    """Add a login with the path /builds to the gateway's password file and policy, without reloading them."""
+    policy = json.loads(host.read(POLICY))
+    policy["roles"]["builds"] = {"allow": [{"verbs": ["read", "acquire"], "paths": ["/builds"]}]}
+    policy["bindings"].append({"subject": login.partition(":")[0], "roles": ["builds"]})
+    host.write("/root/copy", json.dumps(policy))
+    host.run(f"cat copy >{POLICY} && echo '{login}' >>{PASSWORDS}")
 
 
 def login_status(host: Booted, url: str, login: str) -> int:
@@ -152,6 +161,19 @@ def upgrade_with_the_level_held(site):
     site.verify("upgraded the gateway and the mount on web")
 
 
+def check_reload_reaches_each_service(site):
+    """The host has only the dependencies of the packages, which do not include the /bin/kill of procps."""
+    host, login = site.nodes[2], "late:added-after-the-upgrade"
+    for unit, message in (("holdfastd", "certificate loaded"), ("holdfast-mount@locks", "certificates reloaded")):
+        before = host.journal(unit).count(message)
+        host.run(f"systemctl reload {unit}")
+        wait_for(f"{unit} to reload", LIMIT_S, lambda: host.journal(unit).count(message) > before, pause=0.5)
+    add_login_to_files(host, login)
+    host.run("systemctl reload holdfast-gateway")
+    wait_for("the gateway to reload", LIMIT_S, lambda: login_status(host, site.urls[0], login) == 200, pause=1)
+    site.verify("reloaded node 2, its mount and its gateway")
+
+
 def roll_back_and_forward(site):
     admin = site.admin
     site.install_on_node(2, "old")
@@ -199,11 +221,7 @@ def roll_back_a_gateway_with_cluster_users(site):
     workload.initial_tokens["builds/ci"] = workload.tokens()["builds/ci"]
     site.verify("added a cluster user")
 
-    policy = json.loads(web.read(POLICY))
-    policy["roles"]["builds"] = {"allow": [{"verbs": ["read", "acquire"], "paths": ["/builds"]}]}
-    policy["bindings"].append({"subject": "ci", "roles": ["builds"]})
-    web.write("/root/copy", json.dumps(policy))
-    web.run(f"cat copy >{POLICY} && echo '{login}' >>{PASSWORDS}")
+    add_login_to_files(web, login)
     install(web, "old")
     site.verify("rolled back the gateway and the mount on web")
     install(web, "new")
@@ -257,6 +275,7 @@ def upgrade(hosts):
     jobs_to_release = [start_holder(host, "to-release", UNTIL_RELEASE) for host in hosts]
     site.verify("started")
     upgrade_with_the_level_held(site)
+    check_reload_reaches_each_service(site)
     roll_back_and_forward(site)
     raise_the_level(site)
     has_risen = site.level() > site.old_level  # Not if the old packages are today's under a lower version.
