@@ -138,6 +138,7 @@ jobs:
         run: apt-get update -q && apt-get install -q -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
+          fetch-depth: 0 # The test upgrades from the latest release, which it builds from the history.
           persist-credentials: false
       - run: .ci/container
       - run: tools/deps deploy
