@@ -35,8 +35,10 @@ def gaps(records: Sequence[Record], forms: Collection[str], outcome: str, begin:
 
 
 def check_healthy(records: Sequence[Record], forms: Collection[str], begin: float, end: float) -> list[str]:
-    problems = unexpected(records, (OK, HELD, UNAVAILABLE)) + gaps(records, forms, OK, begin, end)
-    n_succeeded = sum(record.outcome in (OK, HELD) for record in records)
+    # Try-locks are not fair: a process can find the batch lock held many times in a row, and is still being served.
+    records = [record._replace(outcome=OK) if record.outcome == HELD else record for record in records]
+    problems = unexpected(records, (OK, UNAVAILABLE)) + gaps(records, forms, OK, begin, end)
+    n_succeeded = sum(record.outcome == OK for record in records)
     if n_succeeded < SUCCESS_SHARE_MIN * len(records):
         problems.append(f"only {n_succeeded} of {len(records)} calls succeeded")
     return problems

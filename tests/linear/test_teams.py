@@ -31,6 +31,9 @@ class HealthyTeam(unittest.TestCase):
     def test_short_outage_passes(self):
         self.assertEqual(healthy(lambda second: UNAVAILABLE if 100 <= second < 106 else OK), "")
 
+    def test_process_that_keeps_losing_the_competition_passes(self):
+        self.assertEqual(healthy(lambda second: HELD if second > 10 else OK), "")
+
     def test_one_refusal_or_unknown_error_fails(self):
         for outcome in LIMITED, "HTTP 403":
             self.assertIn(f"first lease: {outcome}", healthy(lambda second: outcome if second == 100 else OK))
