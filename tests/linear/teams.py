@@ -79,6 +79,7 @@ class Teams:
             gateway = Gateway(rig.c, f"-teams{number}", options, place=rig.host["web"], port=8090 + number)
             rig.login_gateways.append(gateway.wait_ready())
         self.check_confinement()
+        self.fill_wait_caches()
         self.add_clients(names_per_s)
 
     def login_file(self, team: str) -> Path:
@@ -102,6 +103,13 @@ class Teams:
                                   extra_groups=[], env={"LC_ALL": "C", "PATH": os.defpath}, capture_output=True,
                                   text=True, timeout=60, check=False)
             check("Permission denied" in done.stderr, f"mount {mount} did not deny uid {uid} the lock {lock}: {done}")
+
+    def fill_wait_caches(self) -> None:
+        program = str(Path(__file__).with_name("fill_wait_cache.py"))
+        fillers = [Process(self.rig.t, f"fill-{mount}", [program, self.rig.c.mounts[mount].dir, "shop"])
+                   for mount in MOUNTS]
+        for process in fillers:
+            equal(process.wait(900), 0, f"the exit status of {process.name}")
 
     def add_clients(self, names_per_s: float) -> None:
         def add(team: str, target: str, host: str, forms: tuple[str, ...], rate: float, options: list[str]) -> None:
