@@ -78,6 +78,17 @@ class MountCalls(Calls):
             return UNAVAILABLE  # The lease has expired during a fault.
         return OK
 
+    def renewed_lease(self, name: str) -> str:
+        with open(os.open(f"{self.directory}/{name}", EXCLUSIVE), "wb", buffering=0) as file:
+            file.write(b"renew\n")
+            file.write(b"release\n")
+        return OK
+
+    def abandoned_lease(self, name: str) -> str:
+        with open(os.open(f"{self.directory}/{name}", EXCLUSIVE), "wb", buffering=0) as file:
+            file.write(b"renew 200ms\n")
+        return OK
+
     def batch(self, _: str) -> str:
         name, requested = self.next_batch()
         try:

@@ -79,7 +79,7 @@ class Teams:
             gateway = Gateway(rig.c, f"-teams{number}", options, place=rig.host["web"], port=8090 + number)
             rig.login_gateways.append(gateway.wait_ready())
         self.check_confinement()
-        self.fill_wait_caches()
+        self.fill_caches()
         self.add_clients(names_per_s)
 
     def login_file(self, team: str) -> Path:
@@ -104,8 +104,8 @@ class Teams:
                                   text=True, timeout=60, check=False)
             check("Permission denied" in done.stderr, f"mount {mount} did not deny uid {uid} the lock {lock}: {done}")
 
-    def fill_wait_caches(self) -> None:
-        program = str(Path(__file__).with_name("fill_wait_cache.py"))
+    def fill_caches(self) -> None:
+        program = str(Path(__file__).with_name("fill_caches.py"))
         fillers = [Process(self.rig.t, f"fill-{mount}", [program, self.rig.c.mounts[mount].dir, "shop"])
                    for mount in MOUNTS]
         for process in fillers:
