@@ -53,10 +53,13 @@ COMMANDS = [
     Row("member check 2", QUORUM, MOUNT, DENIED, OK),
     Row("cert list", "listing only.*quorum", OK, DENIED, OK),
     Row("cert revoke mount/absent", QUORUM, "no certificate", DENIED, "no certificate"),
+    Row("user list", QUORUM, MOUNT, DENIED, OK),
+    Row("user add COLUMN --path /COLUMN", QUORUM, MOUNT, DENIED, OK),
     # These commands would change the cluster under the other cells, so they run only where they must fail.
     *(Row(command, QUORUM, MOUNT, DENIED, None) for command in (
         "member add 9=c:1,c:2", "member promote 9", "member demote 9", "member remove 9", "member move 9=c:1,c:2",
-        "member replace 9 10=c:1,c:2", "leader transfer 9")),
+        "member replace 9 10=c:1,c:2", "leader transfer 9",
+        "user set absent --path /absent", "user rotate absent", "user remove absent")),
     *(Row(command, None, None, DENIED, None) for command in ("cert renew", "cert rotate", "gateway add-user other")),
 ]
 # These commands use no running cluster, or they change which cluster the host belongs to.
