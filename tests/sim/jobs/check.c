@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #define REACTION_NS (50 * NS_PER_MS)   /* The time that a running daemon may take to signal. */
+#define CLAIM_NS    (50 * NS_PER_MS)   /* As in fs/job/signals.c. */
 #define HEARD_NS    (1000 * NS_PER_MS) /* The time that a connected mount may miss an event. */
 
 static void fail(const struct sim_job *j, const struct task *t, const char *what, const char *name)
@@ -103,7 +104,9 @@ static void check_stop(const struct sim_job *j, const struct task *member)
 {
     uint64_t age_ns = world_now_ns(sim_job_world(j)) - j->signaled_ns;
     uint64_t grace_ns = j->mount->options.grace_ms * NS_PER_MS;
-    if (age_ns > REACTION_NS && member != j->cleaner && member->signaled_ns == 0)
+    /* A new daemon first leaves a signal to the process that began it, which may have died. */
+    bool is_due = age_ns > REACTION_NS && has_run_for(j->mount, CLAIM_NS + REACTION_NS);
+    if (is_due && member != j->cleaner && member->signaled_ns == 0)
         fail(j, member, "is not signaled with the rest of its job", "");
     if (age_ns > grace_ns + REACTION_NS)
         fail(j, member, "still runs after its grace period", "");
