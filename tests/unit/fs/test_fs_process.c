@@ -46,13 +46,19 @@ static struct process_id self(void)
 
 /* qemu-user emulates a process's own /proc/PID/stat.  It reports no arguments, and the start time
  * of the reading thread, so the process can appear younger than its children. */
-static void require_own_start_time(void)
+static bool is_own_stat_emulated(void)
 {
     char text[PROC_STAT_BYTES];
     assert_true(proc_read((uint32_t)getpid(), "stat", text, sizeof text) > 0);
-    if (proc_stat_number(text, PROC_STAT_ARGUMENTS_START) == 0)
-        SKIP("the process's own /proc/PID/stat is emulated, as under qemu-user");
+    return proc_stat_number(text, PROC_STAT_ARGUMENTS_START) == 0;
 }
+
+/* This is a macro because SKIP() reports the name of the function that contains it. */
+#define REQUIRE_OWN_START_TIME()                                                                   \
+    do {                                                                                           \
+        if (is_own_stat_emulated())                                                                \
+            SKIP("the process's own /proc/PID/stat is emulated, as under qemu-user");              \
+    } while (0)
 
 /* A child that waits until its pipe closes, then exits with the given status. */
 struct child {
@@ -88,7 +94,7 @@ static void reap(struct child c)
 
 TEST(test_own_process_is_identified, setup, teardown)
 {
-    require_own_start_time();
+    REQUIRE_OWN_START_TIME();
     struct lineage l;
     struct process_id me = self();
     assert_true(me.pid == (uint32_t)getpid() && me.start > 0);
@@ -106,7 +112,7 @@ TEST(test_own_process_is_identified, setup, teardown)
 
 TEST(test_unknown_process_is_not_found, setup, teardown)
 {
-    require_own_start_time();
+    REQUIRE_OWN_START_TIME();
     struct lineage l = {.n = 5};
     struct process_id me = self();
     assert_int_equal(process_of_thread(table, 0).pid, 0);
@@ -128,7 +134,7 @@ static void *thread_main(void *arg)
 
 TEST(test_thread_maps_to_its_process, setup, teardown)
 {
-    require_own_start_time();
+    REQUIRE_OWN_START_TIME();
     pthread_t thread;
     struct process_id id = {0, 0};
     assert_int_equal(pthread_create(&thread, NULL, thread_main, &id), 0);
@@ -148,7 +154,7 @@ static void *identify_repeatedly(void *arg)
 
 TEST(test_remembered_process_of_a_thread_is_verified, setup, teardown)
 {
-    require_own_start_time();
+    REQUIRE_OWN_START_TIME();
     pthread_t thread;
     struct process_id ids[3];
     assert_int_equal(pthread_create(&thread, NULL, identify_repeatedly, ids), 0);
@@ -190,7 +196,7 @@ TEST(test_status_of_another_process_does_not_replace_the_callers)
 
 TEST(test_caller_is_identified_once_for_each_request, setup, teardown)
 {
-    require_own_start_time();
+    REQUIRE_OWN_START_TIME();
     struct child c = spawn();
     uint32_t tid = (uint32_t)c.pid;
     struct lineage l, again;
@@ -278,7 +284,7 @@ static void *last_thread(void *arg)
  * and Java programs can be in this state. */
 TEST(test_process_outlives_its_main_thread, setup, teardown)
 {
-    require_own_start_time();
+    REQUIRE_OWN_START_TIME();
     int report[2];
     uint32_t tid = 0;
     char path[64], text[64] = "";
@@ -316,7 +322,7 @@ TEST(test_process_outlives_its_main_thread, setup, teardown)
 
 TEST(test_process_exit_is_detected, setup, teardown)
 {
-    require_own_start_time();
+    REQUIRE_OWN_START_TIME();
     struct child c = spawn();
     struct process_id id = process_of_thread(table, (uint32_t)c.pid);
     struct lineage l;
@@ -376,7 +382,7 @@ static pid_t spawn_family(struct child *middle, bool new_session)
  * has cached the old parent. */
 TEST(test_reparenting_is_detected, setup, teardown)
 {
-    require_own_start_time();
+    REQUIRE_OWN_START_TIME();
     struct child middle;
     struct lineage l;
     assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 1), 0);
@@ -400,7 +406,7 @@ TEST(test_reparenting_is_detected, setup, teardown)
 
 TEST(test_cached_caller_is_not_identified_after_its_exit, setup, teardown)
 {
-    require_own_start_time();
+    REQUIRE_OWN_START_TIME();
     struct child middle;
     struct lineage l;
     assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 1), 0);
@@ -447,7 +453,7 @@ TEST(test_lease_inheritance_rules)
 
 TEST(test_process_group_and_session_are_read, setup, teardown)
 {
-    require_own_start_time();
+    REQUIRE_OWN_START_TIME();
     struct child c = spawn();
     struct process_job mine = process_job_of(self());
     struct process_job its = process_job_of((struct process_id){(uint32_t)c.pid, 1});
@@ -532,7 +538,7 @@ static struct process_id uncached_id(struct child c)
 
 TEST(test_processes_are_identified_and_signaled_without_free_descriptors, setup, teardown)
 {
-    require_own_start_time();
+    REQUIRE_OWN_START_TIME();
     struct lineage l;
     struct process_entry *entry;
     siginfo_t info;
@@ -577,7 +583,7 @@ TEST(test_error_is_not_an_exit, setup, teardown)
 
 TEST(test_provisional_id_matches_earlier_ids_but_authorizes_nothing, setup, teardown)
 {
-    require_own_start_time();
+    REQUIRE_OWN_START_TIME();
     struct process_id id = self();
     struct process_id in_exec = {id.pid, process_seen_now(id.pid).start | PROCESS_IN_EXEC};
     struct process_id later = {id.pid, process_ticks(in_exec) + 1};
