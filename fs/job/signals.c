@@ -63,6 +63,13 @@ static bool is_running(struct stopping *s, struct member *m)
     return m->state != MEMBER_DONE;
 }
 
+/* Return true if a newer order reverses this SIGSTOP or SIGCONT. */
+static bool is_reversed(const struct member *m, int number)
+{
+    return number == SIGSTOP ? m->order.plan.signal == SIGCONT
+                             : number == SIGCONT && m->order.plan.is_frozen;
+}
+
 /* Send a member's next signal.  The receipt is completed afterwards, so that a crash can repeat a
  * signal but never suppress it.  Return: the cost, in reads of /proc. */
 static long send_signal(struct stopping *s, struct member *m, uint64_t now_boot_ns)
@@ -85,7 +92,8 @@ static long send_signal(struct stopping *s, struct member *m, uint64_t now_boot_
     if (cost > MEMBER_READS)
         (void)process_list_children(o.process.pid, JOB_FEW_THREADS, &late);
     stopping_sync(s);
-    if (m->order.plan.kill_boot_ns > o.plan.kill_boot_ns) { /* It has just left, or is thawed. */
+    /* The member may just have left, or have been thawed or frozen. */
+    if (m->order.plan.kill_boot_ns > o.plan.kill_boot_ns || is_reversed(m, number)) {
         free(late.ids);
         return cost;
     }
@@ -96,6 +104,10 @@ static long send_signal(struct stopping *s, struct member *m, uint64_t now_boot_
     bool is_done = r == 0 || r == -ESRCH || r == -EINVAL || is_denied;
     receipt->until_boot_ns = is_done ? STOP_NEVER : 0;
     add_children(s, m, late);
+    /* The mount's other process may have sent the reverse signal first.  Repeating the order to
+     * freeze is safe in both cases, because the daemon thaws each job while its session is live. */
+    if (is_reversed(m, number))
+        member_order(s, number == SIGSTOP ? o : m->order);
     if (!is_done) {
         LOG_WARN_LIMITED("cannot signal the holder of a lost lock; retrying",
                          "pid=%u signal=%d error=\"%s\"", o.process.pid, number, strerror(-r));
