@@ -65,7 +65,7 @@ TEST(test_excess_users_share_a_series_until_others_are_old)
         (void)snprintf(user, sizeof user, "h:%u", i);
         add(&t, user, "h", 100 + i);
     }
-    assert_in_range(count(&t, 1100, "loss{"), 250, LOCK_LOSSES_MAX);
+    assert_uint_in_range(count(&t, 1100, "loss{"), 250, LOCK_LOSSES_MAX);
     assert_int_equal(count(&t, 1100, "user=\"h:0\""), 1);
     assert_int_equal(
         count(&t, 1100, "\"other\",host=\"other\",holder=\"library\",reason=\"expired\"} 1099"), 1);
