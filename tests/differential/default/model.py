@@ -530,6 +530,9 @@ class Model:
         if file.lease:
             if all(w.descriptions[0].file is file and w.process.mount == process.mount for w in file.waiters):
                 del self.names[name]
+                # The waiters request the lock again, so an owner now shares a lease that was pinned during its wait.
+                file.owner_waiters += [w for w in file.waiters if file.backs_locks_of(w.process)]
+                file.waiters = [w for w in file.waiters if not file.backs_locks_of(w.process)]
             else:
                 self.remove_name(name)
         else:

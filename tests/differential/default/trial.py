@@ -119,6 +119,9 @@ class DefaultTrial:
             removed = model.names.get(step.args[0]) if step.op == "unlink" else None
             # unlink waits only for the release of the first of the caller's locks.
             releases_several = bool(removed and sum(process.descends_from(lock.process) for lock in removed.locks) > 1)
+            # A waiter that follows a renamed lease is first granted the old name, which its mount then releases.
+            moved = model.names.get(step.args[0]) if step.op == "rename" else None
+            requeues = bool(moved and moved.lease and moved.waiters)
             is_late = may_be_late_note(model, process, step, description)
             allowed = {errno.EBUSY: may_be_busy(model, process, step),
                        errno.ESTALE: is_late or may_be_fenced(model, process, step, description)}
@@ -144,9 +147,6 @@ class DefaultTrial:
                 self.check_response(process, step, description, got, got.result if -got.result in errnos else wanted)
             self.check_waiters()
             if step.op not in READ_ONLY:
-                # A waiter that follows a renamed lease is first granted the old name, which its mount then releases.
-                moved = model.names.get(step.args[1]) if step.op == "rename" else None
-                requeues = bool(moved and moved.lease and moved.waiters)
                 self.settle(requeues or releases_several or has_owner_waiters or
                             step.op in ("close", "expire", "break") or process.waits_for is not None)
             if step.op in LOCKING:

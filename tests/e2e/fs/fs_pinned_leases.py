@@ -10,7 +10,7 @@ from blocking_calls import Call, waits
 from cluster import wait_for
 from daemon_crash import kill
 from mountlib import RENEWED_TTL_S, Helper, expire_soon, in_child, say, show, wait_renewed
-from races import EXCL, SHORT_TTL_MS, attempt, check_all, outcome, racing
+from races import EXCL, SHORT_TTL_MS, WINDOW_S, attempt, check_all, outcome, racing
 
 # seconds: 25
 OPTIONS = None
@@ -228,6 +228,27 @@ def test_waiting_owner_locks_the_name_after_the_release():
         assert outcome(waiter) == "ok"
         fcntl.flock(fd, fcntl.LOCK_UN)
         assert attempt(b.flock, "job") == "EAGAIN"
+
+
+def test_owner_that_queued_before_the_first_command_waits_for_the_holder_of_the_renamed_lease():
+    with racing() as race:
+        a, b = race.hosts()
+        fd = a.open("old", EXCL)
+        waiter = subprocess.Popen(["flock", a.path("old"), "true"])
+        try:
+            wait_for(lambda: show(b.path("old")).get("waiters") == "1")
+            os.write(fd, b"renew")
+            fcntl.flock(fd, TRY)
+            os.rename(a.path("old"), a.path("job"))
+            wait_for(lambda: not os.path.exists(b.path("old")))
+            time.sleep(WINDOW_S)
+            assert waiter.poll() is None, "two owners hold the lock"
+            fcntl.flock(fd, fcntl.LOCK_UN)
+            assert waiter.wait(60) == 0
+        finally:
+            waiter.kill()
+            waiter.wait()
+        check_is_lease(a, b)
 
 
 def test_lease_backs_the_lock_of_a_former_file_only_if_that_file_has_no_name():
