@@ -222,7 +222,10 @@ void inotify_report_deleted(struct fs *fs, uint64_t number, const char *path, mo
 struct file_query {
     struct fs *fs;
     uint64_t number;
+    bool by_id;
 };
+
+static void file_query(struct watched *one, bool by_id);
 
 /* Return true if the file that inode `i` represents still exists according to `node`. */
 static bool still_exists(const struct inode *i, const Hf__Node *node)
@@ -241,26 +244,50 @@ static bool still_exists(const struct inode *i, const Hf__Node *node)
     return false;
 }
 
+static void follow_rename(struct watched *one, struct inode *i, ProtobufCBinaryData new_path)
+{
+    char *to = pack_text(new_path);
+    lease_move_inode(one->fs, i, to);
+    subscriptions_stop(&one->fs->subscriptions, &one->subscriber);
+    subscriptions_start(&one->fs->subscriptions, &one->subscriber, to);
+    free(to);
+}
+
+static void on_file_shown(struct watched *one, struct inode *i, const Hf__Node *node, bool by_id)
+{
+    struct fs *fs = one->fs;
+    if (still_exists(i, node)) {
+        if (by_id && i->kind == INODE_HOLD &&
+            !bytes_equal(pack_bytes(node->path), bytes_str(i->path)))
+            follow_rename(one, i, node->path);
+    } else if (S_ISDIR(i->type) && !by_id) {
+        /* A rename may have preceded the subscription.  After a reported deletion, the kernel would
+         * refuse every call that starts in the directory. */
+        file_query(one, true);
+    } else {
+        inotify_report_deleted(fs, one->number, i->path, i->type);
+        unwatch(fs->inotify_state, one);
+    }
+}
+
 static void on_file_response(void *arg, const struct client_reply *reply)
 {
     struct file_query *l = arg;
     struct fs *fs = l->fs;
     struct inotify_state *w = fs->inotify_state;
-    const struct inode *i = inotify_inode(fs, l->number);
+    struct inode *i = inotify_inode(fs, l->number);
     struct watched *one;
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
     HASH_FIND(hh, w->watched, &l->number, sizeof l->number, one);
-    if (one != NULL && node == NULL) {
+    if (one != NULL && node == NULL)
         subscriptions_again(&fs->subscriptions, &one->subscriber);
-    } else if (one != NULL && i != NULL && !w->closed && !still_exists(i, node)) {
-        inotify_report_deleted(fs, l->number, i->path, i->type);
-        unwatch(w, one);
-    }
+    else if (one != NULL && i != NULL && !w->closed)
+        on_file_shown(one, i, node, l->by_id);
     free(l);
 }
 
-static void file_query(struct watched *one)
+static void file_query(struct watched *one, bool by_id)
 {
     struct fs *fs = one->fs;
     Hf__Query query = HF__QUERY__INIT;
@@ -270,8 +297,10 @@ static void file_query(struct watched *one)
     struct file_query *l = xcalloc(1, sizeof *l);
     l->fs = fs;
     l->number = one->number;
+    l->by_id = by_id;
+    struct target target = by_id ? target_of_inode(i) : (struct target){.path = i->path};
     query.what = HF__QUERY__WHAT__SHOW;
-    query.path = pack_binary(bytes_str(i->path));
+    target_query(fs, &target, &query);
     query.brief = true;
     if (client_query(fs->client, &query, fs->options->timeout_ms, false, on_file_response, l) < 0) {
         free(l);
@@ -288,7 +317,7 @@ static void on_file_news(struct subscriber *f, enum subscriptions_status news, u
 {
     (void)news; /* After any status change, the end of the hold may have been missed. */
     (void)index;
-    file_query(watched_of(f));
+    file_query(watched_of(f), false);
 }
 
 static void on_file_event(struct subscriber *f, const Hf__Event *e)
@@ -300,16 +329,12 @@ static void on_file_event(struct subscriber *f, const Hf__Event *e)
         unwatch(fs->inotify_state, one);
     } else if (i->kind == INODE_FREE || (i->is_provisional_dir && e->type == LOCK_EFFECT_ENDED)) {
         if (e->type == LOCK_EFFECT_ENDED || e->type == LOCK_EFFECT_REMOVED)
-            file_query(one); /* Other holders may remain. */
+            file_query(one, false); /* Other holders may remain. */
     } else if (e->token == i->id && e->type == LOCK_EFFECT_ENDED) {
         inotify_report_deleted(fs, one->number, i->path, i->type);
         unwatch(fs->inotify_state, one);
     } else if (e->token == i->id && e->type == LOCK_EFFECT_RENAMED) {
-        char *to = pack_text(e->path2);
-        lease_move_inode(fs, i, to);
-        subscriptions_stop(&fs->subscriptions, f);
-        subscriptions_start(&fs->subscriptions, f, to);
-        free(to);
+        follow_rename(one, i, e->path2);
     }
 }
 
