@@ -103,6 +103,14 @@ static bool is_known(const struct fs *fs, const char *path, const Hf__File *file
     return i != NULL && i->n_lookups > 0 && file != NULL && i->file_id == file->id;
 }
 
+/* Return true if a process may be watching the file at `path`.  Its watch pins only the file, so
+ * the kernel may have evicted the directory. */
+static bool is_cached(const struct fs *fs, const char *path)
+{
+    const struct inode *i = inode_free_lock_at(&fs->inodes, path);
+    return i != NULL && i->n_lookups > 0;
+}
+
 /* Report the creation or deletion that `node` implies. Return: false if the path needs no more
  * tracking. */
 static bool tracked_report(struct fs *fs, struct tracked_path *c, const Hf__Node *node)
@@ -117,7 +125,7 @@ static bool tracked_report(struct fs *fs, struct tracked_path *c, const Hf__Node
         saved_changed(&fs->saved, &c->saved);
         if (reports && !is_known(fs, c->path, node->file))
             inotify_thread_created(fs->inotify_thread, c->path, INODE_FREE_BIT, S_IFREG, c->uid);
-    } else if (none && reports) {
+    } else if (none && (reports || is_cached(fs, c->path))) {
         inotify_thread_deleted(fs->inotify_thread, c->path, INODE_FREE_BIT, S_IFREG);
     }
     return !none;
