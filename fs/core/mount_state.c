@@ -100,6 +100,12 @@ void mount_state_note_loss(struct fs *fs)
     saved_changed(&fs->saved, &fs->mount_state.saved);
 }
 
+void mount_state_note_lost_commands(struct fs *fs)
+{
+    if (fs->pending_commands != NULL && fs->lost_pending_commands)
+        mount_state_note_loss(fs);
+}
+
 void mount_state_set_device(struct fs *fs, uint64_t device)
 {
     fs->mount_state.device = device;

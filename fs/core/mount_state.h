@@ -59,6 +59,11 @@ bool mount_state_had_notifier(const struct fs *fs, pid_t thread_id);
 /* Record that a lock was lost during the FUSE requests that are in progress. */
 void mount_state_note_loss(struct fs *fs);
 
+/* Do the same if a restarted daemon has lost its session before the end of the replay.  The
+ * previous daemon may have run those requests, and their results are gone.  The record must change
+ * before the replay, because a further daemon finds only the new session. */
+void mount_state_note_lost_commands(struct fs *fs);
+
 void mount_state_set_device(struct fs *fs, uint64_t device);
 
 /* Save the FUSE_INIT request, which a restarted daemon replays to libfuse. */

@@ -87,9 +87,6 @@ void fuse_request_init(struct fuse_request *r,
         r->fs->newest_unique = r->unique;
     if (r->fs->pending_commands != NULL)
         r->fs->replayed_unique = r->fs->newest_unique;
-    /* The previous daemon may have run the request in a session that no longer has its result. */
-    if (r->fs->pending_commands != NULL && r->fs->lost_pending_commands)
-        mount_state_note_loss(r->fs);
     fuse_req_interrupt_func(request, on_fuse_interrupt, r);
 }
 

@@ -502,6 +502,16 @@ static void find_tried(struct inflight *in, bool killed)
     suspect(in, w, killed);
 }
 
+/* Let a loss before the replay apply to the restored requests, whose calls are in progress. */
+static void note_in_progress(const struct inflight *in)
+{
+    for (const struct waiting *w = in->waiting; w != NULL; w = w->hh.next) {
+        if (w->unique > in->fs->newest_unique)
+            in->fs->newest_unique = w->unique;
+    }
+    mount_state_note_lost_commands(in->fs);
+}
+
 static int by_unique(const void *a, const void *b)
 {
     const struct waiting *const *x = a, *const *y = b;
@@ -520,6 +530,7 @@ int inflight_restore(struct inflight *in, bool killed)
     find_tried(in, killed);
     find_current(in, forgotten, killed);
     reset_kill_counts(in);
+    note_in_progress(in);
     fs_save(in->fs);
     inflight_slots_clear(&in->slots); /* The requests in the slots now have records. */
     if (!in->forget_first)

@@ -132,6 +132,7 @@ foreach name, args : {
   'sim-quick-shared-lease': ['--seeds', '31000013-31000013', '--mounts', '--lock-first'],
   'sim-quick-close-before-replay': ['--seeds', '31000251-31000251', '--mounts', '--gates'],
   'sim-quick-loss-before-replay': ['--seeds', '31000751-31000751', '--mounts', '--gates'],
+  'sim-quick-loss-between-restarts': ['--seeds', '2595920188-2595920188', '--waits', '--gates'],
   'sim-quick-two-probes': ['--seeds', '31000102-31000102', '--mounts', '--gates'],
   'sim-quick-late-refusal': ['--seeds', '31000630-31000630', '--mounts', '--gates'],
   'sim-quick-late-reinstatement': ['--seeds', '31000238-31000238', '--mounts', '--lock-first'],
