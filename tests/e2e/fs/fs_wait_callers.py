@@ -5,9 +5,10 @@ import os
 import re
 import subprocess
 import sys
+import unittest
 from pathlib import Path
 
-from cluster import Missing, wait_for
+from cluster import wait_for
 from mountlib import Mount
 
 # seconds: 5
@@ -56,7 +57,7 @@ def spawn(m, pid):
     """Start CALLER.  Return None if it should get the ID `pid`, which the kernel has not freed yet."""
     if pid is not None:
         if not LAST_PID.exists():
-            raise Missing("the kernel has no ns_last_pid")
+            raise unittest.SkipTest("the kernel has no ns_last_pid")
         assert "HOLDFAST_TEST_HIDDEN" in os.environ, "reusing a PID needs a PID namespace; use tests/cases"
         LAST_PID.write_text(str(pid - 1))
     process = subprocess.Popen([sys.executable, "-ISc", CALLER, m.path("d")], stdin=subprocess.PIPE,
