@@ -327,9 +327,7 @@ static void on_flushed(struct process *p, const struct answer *a)
     bool is_last = p->files[0].fi.fh == 0 && p->files[1].fi.fh == 0;
     /* A restarted or resumed daemon cannot respond to the leader until it has reconnected. */
     bool is_connected = mount_now_ns(p->mount) > p->mount->awake_ns + RECONNECT_NS;
-    /* An interrupted wait keeps a grant for the repeated call, and no close(2) releases that. */
-    bool may_keep_grant = mount_now_ns(p->mount) < p->repeat_by_ns;
-    if (!p->ofd && (is_last || !p->has_flocked) && is_connected && !may_keep_grant)
+    if (!p->ofd && (is_last || !p->has_flocked) && is_connected)
         world_closed(w, p->mount, p->pid);
     if (world_chance(w, 500))
         world_hand_over(w, p->mount->site.number, p->path);
@@ -378,7 +376,6 @@ static void become_idle(struct process *p)
                           .shell = p->shell,
                           .timed_out_until_ns = p->timed_out_until_ns,
                           .last_wait_ms = p->last_wait_ms,
-                          .repeat_by_ns = p->repeat_by_ns,
                           .killed = p->killed || p->must_exit,
                           .was_kept = p->was_kept || p->must_exit,
                           .has_orphaned_lease = p->has_orphaned_lease,

@@ -175,7 +175,6 @@ struct process {
     bool was_kept;           /* `must_exit` was set for an earlier path. */
     bool has_orphans;        /* A lock call has failed, and the cluster may still grant it. */
     uint64_t orphaned_ns;    /* The mount's clock when the latest such call returned. */
-    uint64_t repeat_by_ns;   /* Until then, an interrupted open in a wait directory stays queued. */
     bool has_orphaned_lease; /* The same for a call that acquires a lease. */
     bool is_closing;         /* It closes all its files as soon as its calls return. */
     unsigned path, to;       /* The path that it uses, and the target of a rename or link. */

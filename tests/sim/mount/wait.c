@@ -4,7 +4,6 @@
 #include "tests/sim/mount/process.h"
 
 #include "fs/config/wait_spec.h"
-#include "fs/flock/request.h"
 #include "tests/sim/cable.h"
 #include "tests/sim/outage.h"
 
@@ -80,8 +79,6 @@ static void on_failed(struct process *p, int error)
         p->has_orphans = true;
         p->orphaned_ns = mount_now_ns(p->mount);
     }
-    if (error == EINTR)
-        p->repeat_by_ns = p->orphaned_ns + FLOCK_RESTART_WAIT_MS * NS_PER_MS;
     process_put(p, &p->source);
     if (error == EINTR && !p->killed && process_chance(p, 700))
         resolve(p);
