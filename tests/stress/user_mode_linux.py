@@ -40,6 +40,8 @@ POWER_OFF = 0x4321FEDC  # Argument of reboot(2).
 class Kernel:
     def __init__(self, version, build):
         self.build = build
+        libraries = ["full_xstate", *["short_idle"] * (version == "5.10")]
+        self.preload = " ".join(f"{build}/tests/e2e/{name}.so" for name in libraries)
         self.directory = os.path.join(build, "user-mode-linux-" + version)
         if not os.path.exists(self.directory):
             with tempfile.TemporaryDirectory(dir=build) as work:
@@ -65,7 +67,7 @@ class Kernel:
             process = subprocess.Popen(
                 self.argv(work, job.name), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                 text=True, errors="replace", start_new_session=True,
-                env=dict(env, TMPDIR=work, LD_PRELOAD=self.build + "/tests/e2e/full_xstate.so"))
+                env=dict(env, TMPDIR=work, LD_PRELOAD=self.preload))
             signal.signal(signal.SIGTERM, lambda *_: os.killpg(process.pid, signal.SIGKILL))
             output = process.communicate()[0]
         print(re.sub(rf"^({STATUS}|reboot:).*\n", "", output, flags=re.M), end="")
