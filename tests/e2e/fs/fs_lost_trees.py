@@ -17,7 +17,7 @@ from pathlib import Path
 import process_trees
 from cluster import wait_for
 from mountlib import free_ports
-from races import SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, racing
+from races import SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, paused_supervisor, racing
 from scheduling import give_service_weight
 from seed import SEED, rng
 from stopping_jobs import crash, is_working, status_of, systemd
@@ -149,6 +149,19 @@ def test_crash_between_the_signals_of_a_partition_hides_no_member():
 
     choices = rng("partition")
     check_trees("the partition", f"lost=TERM,grace=5s,allow_other,{SHORT_TTLS}", cause, 300000)
+
+
+def test_late_restart_of_the_daemon_does_not_postpone_the_kill():
+    def restart_late(race):
+        mount = race.mounts[0]
+        race.gate.partition()
+        wait_for(lambda: "signaling the holder of a lost lock" in mount.process.text())
+        with paused_supervisor(mount):
+            mount.kill_daemon()
+            time.sleep(1.5)  # Much longer than the margin between SIGKILL and the next grant.
+
+    check_trees("the partition", f"lost=TERM,grace=5s,allow_other,{SHORT_TTLS}",
+                lambda race, trees: check_next_holders(race, trees, lambda: restart_late(race)), 600000)
 
 
 def test_crash_between_the_signals_of_a_break_hides_no_member():
