@@ -45,19 +45,31 @@ static void respond(struct fs *fs, const struct pending_probe *p)
     (void)cluster_send(fs, &command, options, on_response, NULL, NULL);
 }
 
-/* Respond to the probe at `*at` and remove it.  Return: false if it must wait for a later turn. */
-static bool finish(struct fs *fs, struct pending_probe **at)
+static bool is_mounted(const struct fs *fs)
 {
-    struct pending_probe *p = *at;
-    if (!fs->closed && fs->take_requests != NULL) {
-        if (!fs->take_requests(fs->take_arg, &p->goal)) /* close(2) queues RELEASE. */
-            return false;
+    return !fs->closed && fs->take_requests != NULL;
+}
+
+static void complete(struct fs *fs, void *arg)
+{
+    struct pending_probe *p = arg;
+    if (is_mounted(fs))
         respond(fs, p);
-    }
-    *at = p->next;
     free(p->path);
     free(p->owner);
     free(p);
+}
+
+/* Remove the probe at `*at`, and respond when the use of its lock is known.
+ * Return: false if it must wait for a later turn. */
+static bool finish(struct fs *fs, struct pending_probe **at)
+{
+    struct pending_probe *p = *at;
+    if (is_mounted(fs) && !fs->take_requests(fs->take_arg, &p->goal)) /* close(2) queues RELEASE. */
+        return false;
+    *at = p->next;
+    if (!interrupted_grant_await(fs, bytes_str(p->owner), complete, p))
+        complete(fs, p);
     return true;
 }
 

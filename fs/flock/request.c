@@ -402,5 +402,6 @@ void flock_close(struct fs *fs)
 {
     visit_all(fs, on_close);
     holder_probe_resume(fs);
+    interrupted_grant_close(fs);
     uv_close((uv_handle_t *)&fs->wake_timer, NULL);
 }

@@ -4,6 +4,7 @@
  *     acquire.c            the state machine
  *     grant_check.c        verifying that a grant is the lock that the caller asked for
  *     interrupt_timeout.c  timeouts, interrupts and orphans
+ *     interrupted_grant.c  rivals of a wait that was granted after its interrupt
  *     rollback.c           undoing grants that no caller receives
  *     release.c            asynchronous releases
  *     holder_probe.c       responses to the leader's holder probes
@@ -100,6 +101,19 @@ struct lock_request *
 lock_request_find_interrupted(struct lock_owner *l, const struct lock_want *want, pid_t thread);
 void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *h);
 
+/* ---- interrupted_grant.c ---- */
+
+/* If the lock owner with the text `holder` has a grant that awaits a repeated call, arrange for
+ * `on_settled` to run when the call has claimed the grant or the mount has begun to release it.
+ * Return: false if the owner has no such grant. */
+bool interrupted_grant_await(struct fs *fs,
+                             struct bytes holder,
+                             void (*on_settled)(struct fs *fs, void *arg),
+                             void *arg);
+
+/* Run the remaining callbacks of a closed mount. */
+void interrupted_grant_close(struct fs *fs);
+
 /* ---- release.c ---- */
 
 /* Send a release or downgrade without a timeout. It is never rejected because of overload.
@@ -111,6 +125,10 @@ int lock_command_send_release(struct fs *fs,
 
 /* Release the bytes start..end asynchronously. */
 void flock_send_release(const struct lock_owner *l, uint64_t start, uint64_t end);
+
+/* If the lock owner with the text `holder` has a grant that awaits a repeated call, count that grant as
+ * a release in flight until it is settled.  Return: the file that has this release, or NULL. */
+struct lock_file *flock_expect_release(struct fs *fs, struct bytes holder);
 
 /* Stop `l` from sharing another owner's hold, and reduce that hold in the cluster to the ranges
  * that the other owner still has. */

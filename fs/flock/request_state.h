@@ -54,7 +54,7 @@ struct lock_request {
     enum step step;           /* Only lock_request_set_step() assigns it. */
     bool sent;                /* A command or query is awaiting its response. */
     enum orphan_state orphan; /* Only lock_request_set_orphan() assigns it. */
-    /* The request was already retried after a conflict or deadlock, which happens only once. */
+    /* The request was already retried after a conflict or deadlock, which as a rule happens only once. */
     bool retried;
     /* Nonzero after a conflict while the holder's RELEASE may be unread (fs.take_requests). */
     uint64_t unread_goal;

@@ -133,6 +133,7 @@ foreach name, args : {
   'sim-quick-close-before-replay': ['--seeds', '31000251-31000251', '--mounts', '--gates'],
   'sim-quick-loss-before-replay': ['--seeds', '31000751-31000751', '--mounts', '--gates'],
   'sim-quick-loss-between-restarts': ['--seeds', '2595920188-2595920188', '--waits', '--gates'],
+  'sim-quick-grant-after-interrupt': ['--seeds', '2595920368-2595920368', '--waits', '--gates'],
   'sim-quick-read-during-async-release': ['--seeds', '2595921471-2595921471', '--mounts', '--gates'],
   'sim-quick-two-probes': ['--seeds', '31000102-31000102', '--mounts', '--gates'],
   'sim-quick-late-refusal': ['--seeds', '31000630-31000630', '--mounts', '--gates'],
