@@ -32,6 +32,8 @@ struct holder_probe {
     struct lock_hold_view hold;
     struct bytes path; /* Owned. */
     uint64_t due_ns;   /* Deadline for the holder's response. */
+    /* The owner is unlocking, so its confirmation does not show that the hold will refuse an acquire. */
+    bool races_release;
     /* Non-blocking acquires that arrived before (`tries`) and after (`late`) the probe was sent. */
     struct deferred_list tries, late;
 };
@@ -131,6 +133,22 @@ static void search_path(struct holder_search *s, const struct lock_table *t, str
 
 /* ---- Sending probes ------------------------------------------------------------------------ */
 
+static uint64_t hash_owner(struct bytes owner)
+{
+    return bytes_hash(BYTES_HASH_BEGIN, owner) | 1;
+}
+
+static bool has_pending_release(const struct conn *c, struct bytes owner)
+{
+    uint64_t hash = hash_owner(owner);
+    const struct request *r = LIST_FIRST(&c->requests);
+    for (unsigned n = 0; r != NULL && n < LOOKS_MAX; n++, r = LIST_NEXT(r, link)) {
+        if (r->released_owner == hash)
+            return true;
+    }
+    return false;
+}
+
 static void send_probe(struct holder_probe *q)
 {
     struct listener *l = q->holder->listener;
@@ -147,6 +165,7 @@ static void send_probe(struct holder_probe *q)
         .owner = q->hold.owner,
     };
     q->due_ns = now(l) + HOLDER_PROBE_MS * NS_PER_MS;
+    q->races_release = has_pending_release(q->holder, q->hold.owner);
     TAILQ_INSERT_TAIL(&l->probes, q, link);
     events_send(l->config.events, q->holder->sub, l->config.applied_index(l->config.arg), &wanted);
 }
@@ -260,6 +279,8 @@ bool holder_probe_defer(struct listener *l,
     holder_probe_forget_renames(l);
     if ((command->op == LOCK_OP_RENAME || command->op == LOCK_OP_LINK) && command->n_paths == 2)
         note_rename(l, r, command);
+    if (command->op == LOCK_OP_RELEASE)
+        r->released_owner = hash_owner(command->owner);
     /* Acquires of several paths are not probed. */
     if (command->op != LOCK_OP_ACQUIRE || command->wait_ms != 0 || command->wait_ttl_ms != 0 ||
         command->n_paths != 1 || l->n_tries >= TRIES_MAX)
@@ -339,6 +360,7 @@ bool holder_probe_confirmed(struct conn *c, const struct lock_command *command)
         return false;
     struct deferred_list tries = TAILQ_HEAD_INITIALIZER(tries);
     uint64_t token = q->hold.token;
+    bool races_release = q->races_release;
     struct deferred *t;
     TAILQ_CONCAT(&tries, &q->tries, link);
     if (TAILQ_EMPTY(&q->late)) {
@@ -350,7 +372,7 @@ bool holder_probe_confirmed(struct conn *c, const struct lock_command *command)
     }
     while ((t = TAILQ_FIRST(&tries)) != NULL) {
         TAILQ_REMOVE(&tries, t, link);
-        if (t->races_rename)
+        if (t->races_rename || races_release)
             probe_next(c->listener, t, (struct probed){.token = token});
         else
             submit(c->listener, t);
@@ -362,10 +384,13 @@ void holder_probe_released(struct conn *c, const struct lock_command *command)
 {
     struct listener *l = c->listener;
     bool whole = command->start == 0 && command->end == LOCK_RANGE_END;
-    struct holder_probe *q =
-        command->op == LOCK_OP_RELEASE && whole ? probe_for_response(c, command) : NULL;
+    struct holder_probe *q = command->op == LOCK_OP_RELEASE ? probe_for_response(c, command) : NULL;
     if (q == NULL)
         return;
+    if (!whole) {
+        q->races_release = true;
+        return;
+    }
     struct deferred_list tries = TAILQ_HEAD_INITIALIZER(tries);
     struct probed probed = {q->hold.token, keep(q->path), keep(q->hold.owner)};
     struct deferred *t;

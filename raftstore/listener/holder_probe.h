@@ -17,6 +17,9 @@
  * The lock table does not show a rename or link until it is applied.  Until then, a try-lock of one of
  * its paths probes all holders of both.  The oldest 64 such commands are considered.
  *
+ * The lock table does not show a release either until it is applied.  If an owner that is unlocking responds
+ * with RENEW, the next holder is therefore probed too.  The newest 64 requests of its client are considered.
+ *
  * The RENEW is not logged, because a session-bound hold has nothing to renew.
  *
  * One probe per path and owner is in flight at a time. Try-locks that arrive meanwhile share the
@@ -53,7 +56,8 @@ TAILQ_HEAD(holder_probe_queue, holder_probe); /* All probes, oldest first. */
 TAILQ_HEAD(pending_renames, pending_rename);  /* Oldest first. */
 
 /* Defer an authorized non-blocking acquire if the conflicting holder must first be asked whether it
- * still uses the lock.  Call this for every command, because it also records renames and links.
+ * still uses the lock.  Call this for every command, because it also records renames, links and
+ * releases.
  *
  * @packed: the encoded command; copied.
  * Return: true if the command was deferred and will be submitted later. */

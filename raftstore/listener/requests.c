@@ -39,6 +39,7 @@ struct request *request_new(struct requests *rs, enum request_kind kind)
     r->body = NULL;
     r->size = 0;
     r->cost = 0;
+    r->released_owner = 0;
     r->trace = NULL;
     r->span = NULL;
     return r;
