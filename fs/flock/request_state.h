@@ -54,8 +54,8 @@ struct lock_request {
     enum step step;           /* Only lock_request_set_step() assigns it. */
     bool sent;                /* A command or query is awaiting its response. */
     enum orphan_state orphan; /* Only lock_request_set_orphan() assigns it. */
-    /* The request was already retried after a conflict or deadlock, which as a rule happens only once. */
-    bool retried;
+    bool retried;             /* The request was already retried after a conflict. */
+    unsigned n_deadlocks;     /* How often it was retried after a deadlock. */
     /* Nonzero after a conflict while the holder's RELEASE may be unread (fs.take_requests). */
     uint64_t unread_goal;
     /* The owner may hold the range without the program's knowledge: through an earlier command, one
