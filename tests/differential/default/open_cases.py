@@ -129,8 +129,10 @@ def is_removal_open(model: Model, process: Process, step: Step, files: list[File
     for file in filter(None, files):
         is_moved, is_linked = step.op == "rename" and file is files[0], len(model.names_of(file)) > 1
         if file.lease:
-            # The waiters are queued again in any order, and an owner then races with the other owners' waiters.
-            is_open = bool(is_moved and file.waiters and len(file.waiters) + len(file.owner_waiters) > 1)
+            # The waiters are queued again in any order.  An owner then joins the other owners' waiters, whose grants
+            # have no order according to holdfast-files(7).
+            joins_owners = bool(file.owner_waiters) and any(file.backs_locks_of(w.process) for w in file.waiters)
+            is_open = is_moved and (len(file.waiters) > 1 or joins_owners)
         elif is_moved or is_linked:
             # A waiter that is not bound can get the old name, and a descriptor of a removed file holds only a name.
             is_open = any(d.file is not file and (d.file or d.is_displaced or d.opener.mount != process.mount)
