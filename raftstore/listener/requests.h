@@ -20,8 +20,8 @@ struct request {
     void *owner;                          /* The connection; NULL after it has closed. */
     uint64_t frame_id;                    /* The id that the client chose for the request. */
     uint64_t begin_ns;
-    uint64_t
-        released_owner; /* For a RELEASE: a hash of its owner, for holder probes.  Otherwise 0. */
+    /* For a RELEASE: a hash of its owner, for holder probes.  Otherwise 0. */
+    uint64_t released_owner;
     /* Owned data that depends on the request kind: a copy of the query, the audit fields of an
      * admin request, or, for a command whose connection has closed, the client's identity. */
     void *body;
