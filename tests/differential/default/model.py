@@ -253,6 +253,7 @@ class Model:
         file = self.file_to_change(process, d)
         if file.lease:
             file.note, d.note_end = text, int(offset) + len(text)
+            d.creates_on_close = False  # Like any other command to a lease, a note leaves no file.
             return
         fd = os.open(file.path, os.O_WRONLY | d.flags & os.O_APPEND)
         os.pwrite(fd, text.encode(), int(offset))

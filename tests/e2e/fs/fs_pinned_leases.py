@@ -357,6 +357,19 @@ def test_first_command_stops_waiting_before_its_lease_can_expire():
         assert attempt(os.fsync, fd) == "ESTALE"
 
 
+def test_truncating_open_that_has_written_to_a_lease_leaves_no_file():
+    with racing() as race:
+        for text in b"renew\n", b"a note\n":
+            a, b = race.hosts()
+            early = a.open("job", os.O_RDWR | os.O_CREAT | os.O_TRUNC)
+            lease = a.open("job", EXCL)
+            os.write(early, text)
+            os.write(lease, b"release\n")
+            a.close(early)
+            race.settle()
+            assert attempt(b.open, "job", EXCL) == "ok", text
+
+
 def test_renewal_fails_after_the_lease_became_a_file():
     def check(habit):
         a, b = race.hosts()
