@@ -326,7 +326,7 @@ class Model:
         refuse_if(d.flags & os.O_ACCMODE == os.O_RDONLY, EBADF)
         d.creates_on_close = False
         refuse_if(d.is_lost or d.is_void, ESTALE)
-        refuse_if(d.is_of_lease and file is not d.opened, ESTALE, EPERM, ENOENT)
+        refuse_if(d.is_of_lease and file is not d.opened and not self.holds(d), ESTALE, EPERM, ENOENT)
         if not file or not file.lease:
             has_expired = any(name == d.name and process.descends_from(holder) for holder, name in self.expired)
             raise Refused(ESTALE if renews and has_expired else ENOENT)

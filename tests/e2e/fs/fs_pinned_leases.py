@@ -357,6 +357,17 @@ def test_first_command_stops_waiting_before_its_lease_can_expire():
         assert attempt(os.fsync, fd) == "ESTALE"
 
 
+def test_descriptor_of_an_ended_lease_renews_a_later_one_only_after_locking_it():
+    with racing() as race:
+        a, _ = race.hosts()
+        first, fd = a.open("job", EXCL), a.open("job")
+        os.write(first, b"release\n")
+        os.write(a.open("job", EXCL), b"renew\n")
+        assert attempt(os.write, fd, b"renew\n") == "ESTALE"
+        fcntl.flock(fd, TRY)
+        assert attempt(os.write, fd, b"renew\n") == "ok"
+
+
 def test_truncating_open_that_has_written_to_a_lease_leaves_no_file():
     with racing() as race:
         for text in b"renew\n", b"a note\n":
