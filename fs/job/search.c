@@ -158,9 +158,12 @@ static bool order_members(struct stopping *s, const struct pending_search *p)
     if (stopping_is_outdated(s) ||
         (order.process.pid != 0 && order.process.pid != s->search.holder))
         return false;
-    /* A later loss of an offered lock names the job by the acquiring process, which may be a helper. */
-    if (order.process.pid != 0)
+    /* A later loss of an offered lock names the job by the acquiring process, which may be a helper.  The
+     * orders carry that name, because the mount's other process finds the receipt and skips the search. */
+    if (order.process.pid != 0) {
         members_join(s, order.job, p->successors[0].pid);
+        order.job = p->successors[0].pid;
+    }
     for (size_t i = 0; i < s->search.members.n; i++) {
         order.process = job_search_member(&s->search, i, &order.since);
         order.role = order.process.pid == s->search.holder ? holder_role(&p->lock) : ROLE_MEMBER;
