@@ -173,6 +173,12 @@ static void on_lost(void *arg, struct client_lease *lease, uint32_t reason)
     lease_end(arg, unless_requested(arg, loss_cause(loss_reason_of_code(reason))));
 }
 
+static bool is_replacing(void *arg)
+{
+    const struct lease *h = arg;
+    return h->left && h->for_request;
+}
+
 static void on_change(void *arg)
 {
     struct lease *h = arg;
@@ -240,6 +246,7 @@ struct lease *leases_add(struct lease_table *t,
     h->deadline = client_lease_new(t->client, bytes_str(path), token, ttl_ms, deadline_boot_ns,
                                    auto_renew_is_active(h), on_lost, h);
     client_lease_on_change(h->deadline, on_change);
+    client_lease_set_replacement_check(h->deadline, is_replacing);
     return h;
 }
 
@@ -260,6 +267,7 @@ struct lease *leases_add_again(struct lease_table *t,
                                    deadline->until_boot_ns, false, on_lost, h);
     client_lease_resume(h->deadline, deadline);
     client_lease_on_change(h->deadline, on_change);
+    client_lease_set_replacement_check(h->deadline, is_replacing);
     return h;
 }
 

@@ -47,7 +47,8 @@ struct client_lease {
     struct boot_timer end;         /* Fires at the deadline. */
     struct boot_timer renew;       /* Fires when the next auto-renewal is due. */
     void (*on_lost)(void *arg, struct client_lease *l, uint32_t reason);
-    void (*on_change)(void *arg); /* May be NULL. */
+    void (*on_change)(void *arg);    /* May be NULL. */
+    bool (*is_replacing)(void *arg); /* May be NULL. */
     void *arg;
     RB_ENTRY(client_lease) by_deadline; /* In client.leases while deadline_boot_ns is not 0. */
 };
@@ -366,8 +367,9 @@ static void on_renewed(void *arg, const struct client_result *r)
     case LOCK_NOT_HELD:
     case LOCK_NOT_OWNER:
     case LOCK_INVALID:
-        /* Only the caller that claims such a command knows whether the holder has asked for it. */
-        if (resume_ends_lease(l->client, l->token))
+        /* Only the result of a command that ends the lease shows whether the holder has asked for that. */
+        if (resume_ends_lease(l->client, l->token) ||
+            (l->is_replacing != NULL && l->is_replacing(l->arg)))
             schedule_renewal(l, retry_ms(l));
         else
             lose(l, r->result->code);
@@ -505,6 +507,11 @@ void client_lease_resume(struct client_lease *l, const struct client_lease_state
     l->uncertain = state->cap_boot_ns != 0;
     set_deadline(l);
     schedule_renewal(l, 0);
+}
+
+void client_lease_set_replacement_check(struct client_lease *l, bool (*is_replacing)(void *arg))
+{
+    l->is_replacing = is_replacing;
 }
 
 void client_lease_on_change(struct client_lease *l, void (*on_change)(void *arg))

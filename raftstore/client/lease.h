@@ -79,6 +79,11 @@ void client_lease_resume(struct client_lease *l, const struct client_lease_state
 /* Set a callback for changes of client_lease_state(). It receives the lease's `arg`. */
 void client_lease_on_change(struct client_lease *l, void (*on_change)(void *arg));
 
+/* Set a callback that returns true while the holder awaits a command that replaces the lease.  A refused
+ * renewal is then retried instead of counting as a loss, because its result can precede that command's
+ * after a reconnection.  The deadline still applies.  The callback receives the lease's `arg`. */
+void client_lease_set_replacement_check(struct client_lease *l, bool (*is_replacing)(void *arg));
+
 /* Stop tracking the lease without releasing it. Accepts NULL. */
 void client_lease_free(struct client_lease *l);
 

@@ -137,6 +137,7 @@ foreach name, args : {
   'sim-quick-probe-during-unlock': ['--seeds', '270105287-270105287', '--waits', '--gates'],
   'sim-quick-deadlock-before-rollback': ['--seeds', '270105619-270105619', '--waits', '--gates'],
   'sim-quick-helper-in-the-journal': ['--seeds', '270160062-270160062', '--jobs', '--gates'],
+  'sim-quick-renewal-before-replacement': ['--seeds', '270151516-270151516', '--jobs'],
   'sim-quick-read-during-async-release': ['--seeds', '2595921471-2595921471', '--mounts', '--gates'],
   'sim-quick-two-probes': ['--seeds', '31000102-31000102', '--mounts', '--gates'],
   'sim-quick-late-refusal': ['--seeds', '31000630-31000630', '--mounts', '--gates'],

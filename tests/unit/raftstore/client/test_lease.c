@@ -5,11 +5,13 @@
 #include "tests/unit/support/test.h"
 
 #include <errno.h>
+#include <limits.h>
 
 struct follower {
     unsigned n_lost;
     uint32_t reason;
     uint64_t at_boot_ns;
+    unsigned n_checks, n_replacing; /* The first `n_replacing` checks report a replacement. */
 };
 
 static void on_lost(void *arg, struct client_lease *l, uint32_t reason)
@@ -138,6 +140,40 @@ TEST(cluster_response_overrides_the_local_deadline)
     assert_int_equal(f.reason, LOCK_BROKEN);
     client_lease_free(l);
     harness_deinit(&h);
+}
+
+static bool is_replacing(void *arg)
+{
+    struct follower *f = arg;
+    return f->n_checks++ < f->n_replacing;
+}
+
+static void lose_during_replacement(struct follower *f, uint64_t ttl_ms, unsigned n_replacing)
+{
+    struct harness h;
+    struct client_lease *l = granted_lease(&h, ttl_ms, false, f);
+    f->n_replacing = n_replacing;
+    client_lease_set_replacement_check(l, is_replacing);
+    h.nodes[0].script = refuse_renewals;
+    client_lease_keep(l, true);
+    RUN_UNTIL(&h, f->n_lost == 1);
+    client_lease_free(l);
+    harness_deinit(&h);
+}
+
+TEST(refused_renewal_is_a_loss_only_after_a_pending_replacement)
+{
+    struct follower f;
+    lose_during_replacement(&f, 5000, 1);
+    assert_int_equal(f.n_checks, 2);
+    assert_int_equal(f.reason, LOCK_NOT_HELD);
+}
+
+TEST(lease_expires_during_a_pending_replacement)
+{
+    struct follower f;
+    lose_during_replacement(&f, 300, UINT_MAX);
+    assert_int_equal(f.reason, LOCK_EXPIRED);
 }
 
 TEST(lease_can_be_freed_with_a_renewal_in_flight)
