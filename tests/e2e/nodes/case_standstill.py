@@ -7,7 +7,8 @@ import os
 import threading
 import time
 
-from cluster import equal, run_case
+import telemetry
+from cluster import equal, run_case, wait_for
 from leader import LeaderClient, stop_node
 from load import Load
 
@@ -20,13 +21,19 @@ def elections(c):
     return {n.id: (s["term"], s["elections"]) for n in c.nodes.values() for s in [n.wait_ready()]}
 
 
+def pending_writes(port):
+    return telemetry.metrics(port)["holdfast_node_store_writes_pending"].value()
+
+
 def hang(t, c, load):
     """Stall all disks simultaneously while every node has a write in flight."""
     trigger = os.path.join(t.directory, "hang")
     for node in c.nodes.values():
         node.process.end()
-    for node in c.nodes.values():
-        node.start(env={"LD_PRELOAD": t.program("failio.so"), "FAILIO_DIR": node.data, "FAILIO_CALL": "sync",
+    ports = [t.free_port(c.host) for _ in c.nodes]
+    for node, port in zip(c.nodes.values(), ports):
+        node.start(options=["--http", f"{c.host}:{port}"],
+                   env={"LD_PRELOAD": t.program("failio.so"), "FAILIO_DIR": node.data, "FAILIO_CALL": "sync",
                         "FAILIO_AFTER": "0", "FAILIO_FILE": trigger, "FAILIO_HANG": "1",
                         "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"})
     load.write(300)
@@ -34,6 +41,8 @@ def hang(t, c, load):
     before = elections(c)
     with LeaderClient(c) as w:
         w.open_session()
+        # The followers can commit the session first.  A leader whose disk then hangs on that entry rightly gives way.
+        wait_for("every write to be durable", 60, lambda: not any(map(pending_writes, ports)))
         results = []
         writer = threading.Thread(target=lambda: results.append(w.acquire(b"late", b"me")))
         with open(trigger, "w", encoding="ascii"):
