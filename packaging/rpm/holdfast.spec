@@ -6,7 +6,7 @@
 # The packages are those of Debian: packaging/debian has their lists of files.
 
 Name: holdfast
-Version: 1.0.0
+Version: 2.0.0
 Release: 1%{?dist}
 Summary: Distributed locks as files, the mount and the command line
 License: Apache-2.0

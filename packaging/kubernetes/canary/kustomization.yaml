@@ -11,7 +11,7 @@ resources:
 - ../gateway
 images:
 - name: .*holdfast
-  newTag: 1.0.0 # The version to try.
+  newTag: 2.0.0 # The version to try.
 patches:
 - target: {kind: Deployment}
   patch: |

@@ -14,7 +14,7 @@ components:
 images:
 - name: holdfast
   newName: registry.example.com/holdfast
-  newTag: 1.0.0
+  newTag: 2.0.0
 # Who may lock what: holdfast-policy(5).
 configMapGenerator:
 - name: holdfast-gateway

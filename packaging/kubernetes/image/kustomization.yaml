@@ -3,4 +3,4 @@ apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 images:
 - name: holdfast
-  newTag: 1.0.0
+  newTag: 2.0.0

@@ -65,7 +65,7 @@ func (conn *connection) roundTrip(ctx context.Context, path, authorization strin
 		return nil, err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	req.Header.Set("User-Agent", "holdfast-go/1.0.0")
+	req.Header.Set("User-Agent", "holdfast-go/2.0.0")
 	if authorization != "" {
 		req.Header.Set("Authorization", authorization)
 	}

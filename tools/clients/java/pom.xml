@@ -4,7 +4,7 @@
 
   <groupId>invalid.holdfast</groupId>
   <artifactId>holdfast-client</artifactId>
-  <version>1.0.0</version>
+  <version>2.0.0</version>
   <name>Holdfast client</name>
   <description>Cluster-wide locks through a Holdfast HTTP gateway</description>
   <licenses>

@@ -170,7 +170,7 @@ class Exchange {
     if (this.finished) return;
     const { pool, path, data } = this, { host, port, defaultPort } = pool, method = data ? "POST" : "GET", sent = now();
     /** @type {Record<string, string>} */
-    const headers = { Connection: "keep-alive", "User-Agent": "holdfast-node/1.0.0" };
+    const headers = { Connection: "keep-alive", "User-Agent": "holdfast-node/2.0.0" };
     if (data) headers["Content-Type"] = "application/json";
     if (authorization) headers.Authorization = authorization;
     let mayResend = false;

@@ -45,7 +45,7 @@ class Endpoint:
         except ValueError:
             self.name = Name.get(self.host, self._port)
         self._headers = (f"Host: {url.netloc.encode('idna').decode()}\r\nAccept-Encoding: identity\r\n"
-                         "User-Agent: holdfast-python/1.0.0\r\n")
+                         "User-Agent: holdfast-python/2.0.0\r\n")
 
     def encode(self, path: str, headers: str, body: str) -> bytes:
         """Return a POST request, or GET if `body` is empty.  The body must be ASCII."""

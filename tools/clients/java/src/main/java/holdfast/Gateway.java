@@ -38,7 +38,7 @@ final class Gateway {
         connections = new Connections(host, port, secure ? trust : null, addresses, workers, Connections.IDLE_TIME_MAX);
         basePath = uri.getRawPath();
         commonHeaders = "Host: " + uri.getHost() + (port == defaultPort ? "" : ":" + port)
-            + "\r\nUser-Agent: holdfast-java/1.0.0\r\n";
+            + "\r\nUser-Agent: holdfast-java/2.0.0\r\n";
     }
 
     void close() {
