@@ -16,7 +16,7 @@
 #include <stdlib.h>
 
 #define CRASHES_RECENT 2u /* Consecutive crashes after which ISOLATE_RECENT applies. */
-#define CRASHES_ALL    4u /* Consecutive crashes outside any request after which ISOLATE_ALL does. */
+#define CRASHES_ALL 4u /* Consecutive crashes outside any request after which ISOLATE_ALL does. */
 
 static void on_proxy_session(void *arg)
 {

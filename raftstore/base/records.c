@@ -92,7 +92,7 @@ static unsigned class_of(size_t size)
 {
     unsigned class = 0;
     while (class_bytes(class) < sizeof(struct records_place) + size)
-        class ++;
+        class++;
     return class;
 }
 

@@ -5,11 +5,11 @@
 #include <string.h>
 
 /* Released programs send these values, so they never change. */
-#define RUN_OUTCOME_LOST  (LOCK_OUTCOME_EXITED + 79u) /* EXIT_LOST of `holdfast run`. */
-#define RUN_NOTE_ENDED    "ended with status "        /* CLI_NOTE_ENDED. */
-#define HTTP_PREFIX       "http/"
-#define LOST_PREFIX       "lost-" /* Begins the request ID of a holder that has given up its lock. */
-#define RANDOM_DIGITS     16u     /* At the end of a client library's owner ID. */
+#define RUN_OUTCOME_LOST (LOCK_OUTCOME_EXITED + 79u) /* EXIT_LOST of `holdfast run`. */
+#define RUN_NOTE_ENDED   "ended with status "        /* CLI_NOTE_ENDED. */
+#define HTTP_PREFIX      "http/"
+#define LOST_PREFIX      "lost-" /* Begins the request ID of a holder that has given up its lock. */
+#define RANDOM_DIGITS    16u     /* At the end of a client library's owner ID. */
 #define OLD_RANDOM_DIGITS 32u
 
 static bool starts_with(struct bytes text, const char *prefix)

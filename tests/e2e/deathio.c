@@ -56,7 +56,7 @@ ssize_t read(int fd, void *data, size_t size)
 {
     static ssize_t (*real)(int, void *, size_t);
     if (real == NULL)
-        real = (ssize_t(*)(int, void *, size_t))dlsym(RTLD_NEXT, "read");
+        real = (ssize_t (*)(int, void *, size_t))dlsym(RTLD_NEXT, "read");
     ssize_t n = real(fd, data, size);
     die_of("DEATHIO_READ", data, n);
     die_of_unlink(data, n);
@@ -116,7 +116,7 @@ ssize_t write(int fd, const void *data, size_t size)
 {
     static ssize_t (*real)(int, const void *, size_t);
     if (real == NULL)
-        real = (ssize_t(*)(int, const void *, size_t))dlsym(RTLD_NEXT, "write");
+        real = (ssize_t (*)(int, const void *, size_t))dlsym(RTLD_NEXT, "write");
     die_of("DEATHIO_WRITE", data, (ssize_t)size);
     return real(fd, data, size);
 }

@@ -7,8 +7,8 @@
 
 #include "raftstore/base/buf.h"
 
-#define YIELD_TIMEOUT_NS         UINT64_C(1500000000)
-#define REVIEW_NS                UINT64_C(500000000) /* The table may take this long to react to a change. */
+#define YIELD_TIMEOUT_NS UINT64_C(1500000000)
+#define REVIEW_NS UINT64_C(500000000) /* The table may take this long to react to a change. */
 #define AGE_YIELD_TIMEOUT_MAX_NS (YIELD_TIMEOUT_NS << 16)
 #define CLAIMS_MAX               256
 #define TREE_NAME                ".holdfast"

@@ -164,8 +164,8 @@ static void fit_columns(struct top_frame *p, size_t width)
 static void
 add_cell(const struct top_frame *p, struct buf *out, enum top_column c, struct bytes text)
 {
-    static const enum text_width_cut cuts[COLUMNS] = {
-        [COLUMN_LOCK] = TEXT_CUT_BEGINNING, [COLUMN_WHO] = TEXT_CUT_BEFORE_LAST_WORD};
+    static const enum text_width_cut cuts[COLUMNS] = {[COLUMN_LOCK] = TEXT_CUT_BEGINNING,
+                                                      [COLUMN_WHO] = TEXT_CUT_BEFORE_LAST_WORD};
     if (p->widths[c] == 0)
         return;
     if (out->size > 0 && c != COLUMN_LOCK)

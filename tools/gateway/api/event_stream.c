@@ -27,9 +27,9 @@
 #define HELD_BACK_MAX 1024u
 /* The work of one turn of the event loop: offers of an event to a stream, and streams that resume
  * sending. */
-#define OFFERS_MAX     2048u
-#define WAKES_MAX      128u
-#define EVENTS_MAX     16384u /* Queued events.  Further ones push out the oldest without a delay. */
+#define OFFERS_MAX 2048u
+#define WAKES_MAX  128u
+#define EVENTS_MAX 16384u /* Queued events.  Further ones push out the oldest without a delay. */
 #define STATE_RETRY_NS NS_PER_S
 #define CHECK_NS       NS_PER_S /* Interval between checks of the contact with the cluster. */
 /* Open streams end after this many consecutive checks have found the cluster lost. */

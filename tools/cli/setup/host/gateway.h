@@ -11,7 +11,7 @@
 #define HOST_GATEWAY_PASSWORDS "/etc/holdfast/passwords"
 #define HOST_GATEWAY_POLICY    "/etc/holdfast/gateway-policy.json"
 #define GATEWAY_FIRST_USER     "app"
-#define JOIN_STATE_FILE        "join.json" /* The invitation and the names of a completed HTTPS setup. */
+#define JOIN_STATE_FILE "join.json" /* The invitation and the names of a completed HTTPS setup. */
 
 /* ---- host_gateway.c -------------------------------------------------------------------------- */
 

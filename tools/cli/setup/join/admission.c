@@ -20,7 +20,7 @@
 
 #define CERTIFICATE_BYTES_MAX 65536u
 #define ATTEMPTS_MAX          4u /* For a join that races with joins through other nodes. */
-#define NOTES                 "/.known" /* In the CA directory: one empty file for each key that it has had. */
+#define NOTES "/.known" /* In the CA directory: one empty file for each key that it has had. */
 
 /* A parsed join request.  The strings point into the JSON object. */
 struct join_request {

@@ -119,7 +119,7 @@ static int save(const struct invitation *invitation)
         (void)close(fd);
     int code = full     ? cli_fail(EXIT_REFUSED,
                                    "there are %u join tokens already: revoke some first ('holdfast "
-                                       "cluster invite --revoke ID')",
+                                   "cluster invite --revoke ID')",
                                    INVITATIONS_MAX)
                : rv < 0 ? cli_fail(EXIT_CANT_WRITE, "%s: %s", dir, strerror(-rv))
                         : EXIT_DONE;
