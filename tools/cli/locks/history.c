@@ -62,7 +62,7 @@ static void add_ending(struct table *t, const Hf__HoldRecord *r)
     struct buf text = BUF_INIT;
     /* The lease of --at-least is meant to run out. */
     bool is_finished = r->ending == LOCK_ENDING_EXPIRED && r->outcome != LOCK_OUTCOME_UNKNOWN &&
-                       r->outcome != LOCK_OUTCOME_EXITED + EXIT_LOST;
+                       r->outcome != LOCK_OUTCOME_EXITED + (uint32_t)EXIT_LOST;
     buf_printf(&text, "%s%s%s", r->spans_outage ? "*" : "",
                is_finished ? "finished" : wire_ending_name(r->ending),
                r->broken_by.len > 0 ? " by " : "");

@@ -431,7 +431,7 @@ static int hold_and_run_it(struct run *r)
         r->lost = true;
     }
     if (r->lost)
-        r->result = LOCK_OUTCOME_EXITED + EXIT_LOST;
+        r->result = LOCK_OUTCOME_EXITED + (uint32_t)EXIT_LOST;
     client_set_outcome(r->cli->client, r->result, r->run_ms);
     if (r->lost) {
         r->cli->leaves_session = !r->child.over && r->child.state->is_keeping;
