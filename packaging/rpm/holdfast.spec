@@ -12,7 +12,7 @@ Summary: Distributed locks as files, the mount and the command line
 License: Apache-2.0
 Source0: %{name}-%{version}.tar.xz
 
-BuildRequires: gcc
+BuildRequires: gcc >= 16
 BuildRequires: libunistring-devel
 BuildRequires: meson >= 1.0.0
 BuildRequires: pkgconfig(fuse3) >= 3.14

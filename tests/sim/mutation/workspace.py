@@ -25,7 +25,8 @@ class Workspace:
 
     def run(self, command: list[str], timeout_s: int | None = None) -> str | None:
         """Return the command's output if it fails or hangs, and None if it succeeds."""
-        environment = dict(os.environ, CC=f"ccache {os.environ.get('BUILD_CC', 'gcc')}", CCACHE_NOHASHDIR="1")
+        compiler = os.environ.get("BUILD_CC") or os.environ.get("CC") or "gcc"
+        environment = dict(os.environ, CC=f"ccache {compiler}", CCACHE_NOHASHDIR="1")
         environment.pop("HOLDFAST_TEST_KEEP", None)  # Most of the failures are intended.
         try:
             done = subprocess.run(command, cwd=self.tree, env=environment, stdin=subprocess.DEVNULL,
