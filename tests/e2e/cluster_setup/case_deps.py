@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """tools/deps adds an apt source only on Debian 12 and removes it after a failure.  Elsewhere it installs nothing
 without a usable libraft.  Meson and the nodes reject a libraft that owns memory like its development branch.
+tools/deps and Meson reject a compiler that is too old, and tools/deps also an old Node.js.
 
 The real apt and dpkg run in a mount namespace, with their own state and a local archive of empty packages."""
 # seconds: 20
@@ -118,9 +119,9 @@ class System:
               f"Architectures: {architecture}\nComponents: main\n"
               f"SHA256:\n {hashlib.sha256(index.encode()).hexdigest()} {len(index)} {path}\n")
 
-    def run(self, *command):
+    def run(self, *command, **variables):
         return run("unshare", "--mount", "--propagation", "private", "sh", "-c", ENTER, self.root, *command,
-                   PKG_CONFIG_LIBDIR=str(self.root / "pkgconfig"), PKG_CONFIG_PATH="")
+                   PKG_CONFIG_LIBDIR=str(self.root / "pkgconfig"), PKG_CONFIG_PATH="", **variables)
 
     def state(self):
         """Return the added sources and the installed packages, after checking that apt still works."""
@@ -171,6 +172,41 @@ def error_lists_packages_without_apt(directory):
     check("libfuse3-dev" in result.stdout, f"the error does not list the packages:\n{result.stdout}")
 
 
+def old_tools_are_refused_before_any_installation(directory):
+    def expect_one_message(result, *keywords):
+        equal(result.returncode, 1, f"the exit status after:\n{result.stdout}\n")
+        lines = [line for line in result.stdout.splitlines() if all(keyword in line for keyword in keywords)]
+        equal(len(lines), 1, f"the number of lines with {keywords} in:\n{result.stdout}\n")
+
+    system = System(directory / "old-tools", "trixie", "0.22.1-1")
+    versions = {"GCC 15": "-U__GNUC__ -D__GNUC__=15", "clang 21": "-D__clang__ -D__clang_major__=21"}
+    for found, options in versions.items():
+        expect_one_message(system.run(DEPS, "build", CC=f"gcc -w {options}"), "GCC 16", found, "tarball")
+    expect_one_message(system.run(DEPS, "build", CC="no-such-compiler"), "GCC 16", "not installed", "tarball")
+    write(system.root / "bin/node", "#!/bin/sh\necho v24.1.0\n")
+    (system.root / "bin/node").chmod(0o755)
+    expect_one_message(system.run(DEPS, "e2e", PATH=f"{system.root}/bin:{os.environ['PATH']}"), "Node.js 26", "v24.1.0")
+    equal(system.state(), ([], []), "sources and packages after the refusals")
+
+    expect_one_message(run("meson", "setup", directory / "gcc-15", ROOT, CC=f"gcc -w {versions['GCC 15']}"),
+                       "GCC 16", "GCC 15", "tarball")
+    expect_one_message(run("meson", "setup", directory / "c17", ROOT, "-Dc_std=gnu17"), "C23", "gnu17")
+
+
+def packaging_finds_traces_of_the_compiler(directory):
+    directory /= "traces"
+    lent = "/opt/holdfast-compiler"
+    write(directory / "main.c", "int main() { return 0; }\n")
+    write(directory / "text.c", f'const char *path = "{lent}/lib";\n')
+    programs = {"clean": [], "rpath": ["-Wl,-rpath,/opt/gcc/lib"], "library": ["-Wl,--no-as-needed", "-lgcc_s"],
+                "text": [directory / "text.c"], "debug": ["-g", "-gz", f"-fdebug-prefix-map={directory}={lent}"]}
+    for name, options in programs.items():
+        succeed(run("gcc", "-o", directory / name, directory / "main.c", *options))
+    traces = succeed(run("bash", "-ec", '. "$0"; compiler_traces "$1"', ROOT / "packaging/compiler.sh", directory))
+    equal({line.partition(":")[0] for line in traces.splitlines()}, {"/rpath", "/library", "/text", "/debug"},
+          "the programs that depend on their compiler")
+
+
 def meson_checks_libraft(directory):
     def setup(name):
         return run("meson", "setup", directory / name / "build", ROOT, "-Dtests=false",
@@ -209,7 +245,8 @@ def nodes_check_libraft_at_start(test):
 def main(test):
     test.need_root()
     for scenario in (debian_gets_a_supported_libraft, ubuntu_needs_a_locally_built_libraft,
-                     error_lists_packages_without_apt, meson_checks_libraft):
+                     error_lists_packages_without_apt, old_tools_are_refused_before_any_installation,
+                     packaging_finds_traces_of_the_compiler, meson_checks_libraft):
         scenario(Path(test.directory))
     nodes_check_libraft_at_start(test)
 
