@@ -59,6 +59,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - uses: ./.github/actions/toolchain
       - run: packaging/release/source built
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
@@ -78,11 +79,12 @@ jobs:
       - name: Install the build tools
         run: |
           apt-get update -q
-          apt-get install -q -y --no-install-recommends ca-certificates git npm python3-pip python3-setuptools python3-wheel \
+          apt-get install -q -y --no-install-recommends ca-certificates git python3-pip python3-setuptools python3-wheel \
               default-jdk-headless libgoogle-gson-java
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - uses: ./.github/actions/toolchain
       - run: packaging/release/clients built "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
@@ -104,6 +106,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - uses: ./.github/actions/toolchain
       - run: tools/deps site
       # The release includes the archive, so the manual of each version stays available.
       - name: Build the archive
@@ -141,6 +144,7 @@ jobs:
           fetch-depth: 0 # The test upgrades from the latest release, which it builds from the history.
           persist-credentials: false
       - run: .ci/container
+      - uses: ./.github/actions/toolchain
       - run: tools/deps deploy
       - run: packaging/release/packages built
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0

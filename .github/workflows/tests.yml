@@ -64,11 +64,7 @@ jobs:
             ~/.cache/holdfast/clang-tidy
           key: compiler-${{ matrix.suites }}-${{ github.sha }}
           restore-keys: compiler-${{ matrix.suites }}-
-      - name: Install micromamba # Tests install Terraform, Kubernetes and MinIO with it.
-        if: inputs.suite
-        uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
-        with:
-          init-shell: none
+      - uses: ./.github/actions/toolchain
       - name: Run the tests
         run: read -r -a suites <<<"$SUITES" && tests/run "${suites[@]}"
         timeout-minutes: 85
