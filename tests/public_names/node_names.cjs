@@ -1,18 +1,24 @@
 // Prints the public names of the Node.js client: the module's exports, and the declarations of holdfast.d.ts.
 //
 //   node node_names.cjs CLIENT-DIRECTORY
+//
+// NODE_PATH must be the directory that tests/lint/node/install prints.
 "use strict";
 
-const path = require("path");
-const ts = require("typescript");
+const path = require("node:path");
+const { isConstructorDeclaration, isTypeLiteralNode } = require("typescript/ast/is");
+const { API, SymbolFlags } = require("typescript/sync");
 
 const directory = path.resolve(process.argv[2]);
-const program = ts.createProgram([path.join(directory, "holdfast.d.ts")], { lib: ["lib.es2018.d.ts"], types: [] });
+using api = new API();
+// With strictNullChecks, an optional parameter would be a union with undefined, which has no members.
+const program = api.createProgram([path.join(directory, "holdfast.d.ts")], { strictNullChecks: false, types: [] });
 const file = program.getSourceFile(path.join(directory, "holdfast.d.ts"));
-const checker = program.getTypeChecker();
+const { checker } = program.getProject();
 
 /** Returns the declarations of a symbol that are in the client, which omits what a class inherits from Error. */
-const ownDeclarations = (symbol) => (symbol.declarations || []).filter((node) => node.getSourceFile() === file);
+const ownDeclarations = (symbol) =>
+  symbol.declarations.filter((handle) => handle.path === file.path).map((handle) => handle.resolve());
 
 /** Returns the members of a type that the client declares. */
 const ownMembers = (type) => checker.getPropertiesOfType(type).filter((member) => ownDeclarations(member).length);
@@ -29,7 +35,7 @@ function printMember(name, member) {
     const label = `${name}.${declaration.name.getText(file)}`;
     console.log(label);
     printOptions(label, declaration);
-    if (declaration.type && ts.isTypeLiteralNode(declaration.type)) {
+    if (declaration.type && isTypeLiteralNode(declaration.type)) {
       for (const field of ownMembers(checker.getTypeAtLocation(declaration))) printMember(label, field);
     }
   }
@@ -40,7 +46,7 @@ for (const symbol of checker.getExportsOfModule(checker.getSymbolAtLocation(file
   console.log(symbol.name);
   for (const member of ownMembers(type)) printMember(symbol.name, member);
   for (const declaration of ownDeclarations(symbol)) {
-    for (const node of [declaration, ...(declaration.members || []).filter(ts.isConstructorDeclaration)]) {
+    for (const node of [declaration, ...(declaration.members || []).filter(isConstructorDeclaration)]) {
       printOptions(symbol.name, node);
     }
   }
@@ -60,7 +66,7 @@ const classes = require(path.join(directory, "lib/lease.js"));
 for (const symbol of checker.getExportsOfModule(checker.getSymbolAtLocation(file))) {
   if (!(symbol.name in classes)) continue;
   for (const member of ownMembers(checker.getDeclaredTypeOfSymbol(symbol))) {
-    if (member.flags & ts.SymbolFlags.Method && member.name in classes[symbol.name].prototype) {
+    if (member.flags & SymbolFlags.Method && member.name in classes[symbol.name].prototype) {
       console.log(`${symbol.name}.prototype.${member.name}`);
     }
   }

@@ -37,7 +37,8 @@ MAX_REPETITIONS = 10
 BUDGET_CORES, BUDGET_SLOTS, BUDGET_BUSY = 2, 8, 4
 # These linters are slow and read many files together, so each runs only if one of its inputs has changed.
 LINTER_INPUTS = {
-    "clients": r"(tools/(clients|bench/library_load)|docs/examples|tests/(e2e/(clients|examples)|lint/node))/",
+    "clients": r"(tools/(clients|bench/library_load)|docs/examples|tests/(e2e/(clients|examples)|lint/node"
+               r"|public_names))/",
     "types": r"(?!tests/).*(\.py|/[^./]+)$",
     "page": r"tools/gateway/ui/",
 }

@@ -5,11 +5,11 @@ import zipfile
 from pathlib import Path
 
 import java_client
-from cluster import Missing
+from download import online
 from java_client import run
 
 TOOLS = Path(__file__).resolve().parents[2] / "public_names"
-NODE_MODULES = Path("/usr/share/nodejs")
+INSTALL_TYPESCRIPT = TOOLS.parent / "lint/node/install"
 
 
 def python_names(t, root):
@@ -19,10 +19,8 @@ def python_names(t, root):
 
 
 def node_names(t, root):
-    if not (NODE_MODULES / "typescript").exists():
-        raise Missing("node-typescript", "e2e")
-    output = run(["node", TOOLS / "node_names.cjs", root / "tools/clients/node"], t.directory,
-                 NODE_PATH=str(NODE_MODULES))
+    modules = run(online([str(INSTALL_TYPESCRIPT)]), t.directory).strip()
+    output = run(["node", TOOLS / "node_names.cjs", root / "tools/clients/node"], t.directory, NODE_PATH=modules)
     return set(output.splitlines())
 
 

@@ -76,4 +76,7 @@ class Wakeup {
   }
 }
 
-module.exports = { TICK, Wakeup, now, sleep };
+exports.TICK = TICK;
+exports.Wakeup = Wakeup;
+exports.now = now;
+exports.sleep = sleep;

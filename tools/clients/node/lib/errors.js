@@ -52,6 +52,11 @@ function checkAtMost(failed, atMost) {
   }
 }
 
-module.exports = {
-  HoldfastError, LockBusyError, LockLostError, UnavailableError, checkAtMost, checkDuration, checkOptions, messageOf,
-};
+exports.HoldfastError = HoldfastError;
+exports.LockBusyError = LockBusyError;
+exports.LockLostError = LockLostError;
+exports.UnavailableError = UnavailableError;
+exports.checkAtMost = checkAtMost;
+exports.checkDuration = checkDuration;
+exports.checkOptions = checkOptions;
+exports.messageOf = messageOf;

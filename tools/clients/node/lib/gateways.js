@@ -271,4 +271,11 @@ class Gateways {
   }
 }
 
-module.exports = { CHECK_CA, CLEANUP, FREE, Gateways, detailOf, isUntrusted, lacksWaitLeases, rejects };
+exports.CHECK_CA = CHECK_CA;
+exports.CLEANUP = CLEANUP;
+exports.FREE = FREE;
+exports.Gateways = Gateways;
+exports.detailOf = detailOf;
+exports.isUntrusted = isUntrusted;
+exports.lacksWaitLeases = lacksWaitLeases;
+exports.rejects = rejects;

@@ -13,6 +13,7 @@ const { connect } = require("./connect");
 const { Name } = require("./names");
 
 /** @typedef {import("node:net").Socket} Socket */
+/** @typedef {(error: Error | null, socket?: Socket) => void} Connected */
 /**
  * @typedef {object} Reply
  * @property {number} status
@@ -60,7 +61,7 @@ class Pool {
 
   /**
    * Opens a connection.  Returns a function that cancels.
-   * @param {number} end The time limit of the request. @param {(error: Error | null, socket?: Socket) => void} done
+   * @param {number} end The time limit of the request. @param {Connected} done
    */
   open(end, done) {
     const { name, host, secureContext } = this, servername = name.isAddress ? undefined : host;
@@ -178,7 +179,7 @@ class Exchange {
     const createConnection = (_, done) => {
       const socket = pool.take();
       if (socket) mayResend = true;
-      else this.cancelConnect = pool.open(this.end, done);
+      else this.cancelConnect = pool.open(this.end, /** @type {Connected} */ (done));
       return socket;
     };
     // A library or runtime that supplies an agent ignores createConnection, and needs `ca` instead.
@@ -229,4 +230,5 @@ class Exchange {
   }
 }
 
-module.exports = { Exchange, Pool };
+exports.Exchange = Exchange;
+exports.Pool = Pool;

@@ -98,4 +98,4 @@ class Name {
   }
 }
 
-module.exports = { Name };
+exports.Name = Name;

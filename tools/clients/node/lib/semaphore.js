@@ -38,4 +38,4 @@ class Semaphore {
   }
 }
 
-module.exports = { Semaphore };
+exports.Semaphore = Semaphore;

@@ -195,4 +195,5 @@ class Waiter {
   }
 }
 
-module.exports = { WaitLease, Waiter };
+exports.WaitLease = WaitLease;
+exports.Waiter = Waiter;
