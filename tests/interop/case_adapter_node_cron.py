@@ -20,6 +20,10 @@ import { createRequire } from "node:module";
 const require = createRequire(import.meta.url);
 """
 LOG_START = 'task.on("execution:started", () => console.log("task started"));\n'
+LOG_END = """
+task.on("task:stopped", () => console.log("task stopped"));
+task.on("execution:finished", () => console.log("task finished"));
+"""
 
 
 def edit_main(app, old, new):
@@ -51,6 +55,20 @@ class Inline(Row):
         app.long.unlink()
         scheduler.check_exit()
         wait_for("a run on the other host", RELEASE_S, lambda: "b" in app.runs())
+
+    def test_shutdown_lets_the_running_task_finish(self):
+        app = self.application("shutdown")
+        argv = self.command(app, "a", 1)
+        edit_main(app, "process.on(", LOG_END + "process.on(")
+        app.long.touch()
+        scheduler = self.launch(app, "a", argv)
+        app.wait_runs(1, "long-runs")
+        self.stop(scheduler)
+        wait_for("the stop of the task", LIMIT_S, lambda: "task stopped" in scheduler.text())
+        app.long.unlink()
+        scheduler.check_exit()
+        check("task finished" in scheduler.text(), "the scheduler exited before its task had finished")
+        wait_release(app)
 
     def test_sigterm_to_every_process_releases_the_lock(self):
         app = self.application("group")

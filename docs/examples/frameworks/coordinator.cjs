@@ -18,7 +18,7 @@ exports.HoldfastCoordinator = class {
   async shouldRun(run, leaseMs) {
     // node-cron appends the scheduled time to the task's name. With one lock per time, runs could overlap.
     const [, name, time] = /^(.*):(\d{4}-\d\d-\d\dT[\d:.]+Z)$/s.exec(run) ?? [];
-    if (name === undefined) throw new Error(`cannot lock ${run}: the key is not NAME:TIME; use node-cron 4.6`);
+    if (name === undefined) throw new Error(`cannot lock ${run}: the key is not NAME:TIME; use node-cron 4.7`);
     const watch = new RunWatch(name, new Date(time));
     try {
       const lock = await this.client.lock(`${this.directory}/${key(name)}`, { atLeast: leaseMs / 1000 });
@@ -50,6 +50,10 @@ class RunWatch {
 
   constructor(name, time) {
     const tasks = modules.flatMap((cron) => [...cron.getTasks().values()]).filter((task) => task.name === name);
+    // Otherwise the missing method would crash the application only when it stops a running task.
+    if (tasks.some((task) => !task.isExecuting)) {
+      throw new Error(`cannot watch the task ${name}: it has no isExecuting(); upgrade node-cron to 4.7 or later`);
+    }
     if (tasks.length > 0) knownNames.add(name);
     this.#isKnown = knownNames.has(name);
     if (!this.#isKnown) {
@@ -70,7 +74,7 @@ class RunWatch {
     if (this.#isKnown && this.#due.size === 0) callback();
     for (const task of [...this.#due].filter((task) => !isBackground(task))) {
       // stop() cancels a run that is still waiting for its `maxRandomDelay`.
-      this.#listen(task, "task:stopped", () => setImmediate(() => task.hasActiveRuns() || this.#drop(task)));
+      this.#listen(task, "task:stopped", () => setImmediate(() => task.isExecuting() || this.#drop(task)));
     }
   }
 
@@ -90,5 +94,6 @@ class RunWatch {
   }
 }
 
+// `forkProcess` is undocumented, but no public interface of node-cron reports every exit of a task's process.
 const isBackground = (task) => "forkProcess" in task;
 const canRun = (task) => task.getStatus() !== "stopped" && (!isBackground(task) || task.forkProcess?.connected);
