@@ -23,7 +23,7 @@ ORIGINS = "package", "git"
 # The output of each of the guide's programs.  The second installation runs within the period of the first one's job.
 OUTPUTS = {"python": [r"\d+", r"\d+", "ran|skipped", "adopted", r"gpu/\d \d+\n\{'gpu/\d': \d+, 'gpu/\d': \d+\}",
                       "1 of 5 slots in use"],
-           "node": [r"\d+"], "go": [r"\d+"]}
+           "node": [r"\d+", r"\d+"], "go": [r"\d+"]}
 
 
 def code_blocks(page, tag):

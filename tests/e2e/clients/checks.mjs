@@ -40,11 +40,22 @@ test("invalid options throw before anything is acquired", async () => {
   assert.equal(await client.get("options"), null);
 });
 
-test("disposal releases a lock, and reports a loss", async () => {
-  await (await client.lock("dispose", LONG))[Symbol.asyncDispose]();
-  const lock = await client.lock("dispose", LONG);
-  await fetch(`${process.env.HOLDFAST_URL}/locks/break`, { method: "POST", body: '{"lock_id": "dispose"}' });
-  await assert.rejects(lock[Symbol.asyncDispose](), LockLostError);
+test("await using releases a lock, also after an exception, and reports a loss", async () => {
+  const failure = new Error("the work failed");
+  /** @param {{breaks?: boolean, throws?: boolean}} work */
+  async function hold({ breaks, throws }) {
+    await using lock = await client.lock("dispose", LONG);
+    const body = JSON.stringify({ lock_id: lock.name });
+    if (breaks) await fetch(`${process.env.HOLDFAST_URL}/locks/break`, { method: "POST", body });
+    if (throws) throw failure;
+  }
+  await hold({});
+  assert.equal(await client.get("dispose"), null);
+  await assert.rejects(hold({ throws: true }), failure);
+  assert.equal(await client.get("dispose"), null);
+  await assert.rejects(hold({ breaks: true }), LockLostError);
+  await assert.rejects(hold({ breaks: true, throws: true }), (error) =>
+    error instanceof SuppressedError && error.error instanceof LockLostError && error.suppressed === failure);
 });
 
 test("concurrent notes on the largest set apply in order, without a warning", async () => {

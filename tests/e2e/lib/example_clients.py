@@ -14,7 +14,7 @@ SUBSTITUTIONS = {
     "py": {NAME: "LOCK", r'wait=(60|float\("inf"\))': "wait=WAIT_S", r'print\("skipped"\)': "raise SystemExit(1)",
            r"\bprint\(": "work(", r"\bwhile not": "if not",
            r"lock_any\(gpus, count=2": "lock_any([LOCK, LOCK + '2'], count=2", r"lock_any\(gpus": "lock_any([LOCK]"},
-    "cjs": {NAME: "process.env.LOCK", "wait: 60": "wait: Number(process.env.WAIT_S)", r"console\.log": "work"},
+    "cjs": {NAME: "process.env.LOCK", "wait: 60": "wait: Number(process.env.WAIT_S)", r"console\.log": "await work"},
     "go": {NAME: "lockName", r"time\.Minute": "waitSeconds() * time.Second",
            r"fmt\.Println\((.*)\)": r"work(fmt.Sprint(\1))"},
 }

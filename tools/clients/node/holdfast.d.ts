@@ -11,13 +11,7 @@
  */
 
 /// <reference lib="es2018" />
-
-// Only the library "esnext.disposable" of TypeScript 5.2 and later declares this symbol.
-declare global {
-  interface SymbolConstructor {
-    readonly asyncDispose: unique symbol;
-  }
-}
+/// <reference lib="esnext.disposable" />
 
 /**
  * Without `token` and `basicAuth`, the credentials come from one of $HOLDFAST_BASIC_AUTH (NAME:PASSWORD),
@@ -103,7 +97,10 @@ export interface Lease {
    * UnavailableError, the note may or may not have changed.
    */
   setNote(note: string): Promise<void>;
-  /** Releases the lock at the end of an `await using` block, as withLock() does.  Needs Node.js 18.18 or 20.5. */
+  /**
+   * Releases the lock at the end of an `await using` block.  Rejects with LockLostError if the lock was lost.  Any
+   * other failure to release is only a process warning.
+   */
   [Symbol.asyncDispose](): Promise<void>;
 }
 

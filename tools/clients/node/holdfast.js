@@ -42,7 +42,7 @@ async function runLocked(lock, work, release) {
 class Client {
   /** @param {string | readonly string[] | undefined} url @param {import("./holdfast").ClientOptions} options */
   constructor(url = process.env.HOLDFAST_URL, options = {}) {
-    if (!url || !url.length) throw new TypeError("no gateway URL: pass one as the first argument or set HOLDFAST_URL");
+    if (!url?.length) throw new TypeError("no gateway URL: pass one as the first argument or set HOLDFAST_URL");
     this._gateways = new Gateways(typeof url === "string" ? url.split(",") : url, options);
     Object.defineProperty(this, "_gateways", { enumerable: false });
   }
@@ -81,7 +81,7 @@ class Client {
    */
   async withLock(name, options, work) {
     if (typeof work !== "function") throw new TypeError("invalid arguments: expected withLock(name, options, work)");
-    const lock = await this.lock(name, options), isJob = Boolean(options && options.atLeast);
+    const lock = await this.lock(name, options), isJob = Boolean(options?.atLeast);
     return runLocked(lock, work, (threw) => lock.release(threw && isJob ? { failed: true } : undefined));
   }
 

@@ -16,12 +16,8 @@ async function main() {
       console.log(`${lock.owner} ${lock.token}`);
     });
   } else if (args.length === 2) {
-    const lock = await client.adopt(NAME, args[0], Number(args[1]));
-    try {
-      console.log(`adopted ${lock.token}`);
-    } finally {
-      await lock.release();
-    }
+    await using lock = await client.adopt(NAME, args[0], Number(args[1]));
+    console.log(`adopted ${lock.token}`);
   } else {
     throw new Error("usage: handover.js [OWNER TOKEN]");
   }

@@ -13,7 +13,7 @@ process.on("SIGTERM", () => stop.abort());
 async function follow() {
   for await (const state of client.watch(NAME, { signal })) {
     const leader = state.locks.get(NAME);
-    console.log("leader", state.current ? (leader && leader.note) || "none" : "unknown");
+    console.log("leader", state.current ? leader?.note || "none" : "unknown");
   }
 }
 

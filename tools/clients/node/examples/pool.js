@@ -7,20 +7,14 @@ const GPUS = ["gpu/0", "gpu/1", "gpu/2"];
 
 async function main() {
   const client = new Client();
-  const gpu = await client.lockAny(GPUS, { wait: 600 });
-  try {
+  {
+    await using gpu = await client.lockAny(GPUS, { wait: 600 }); // The end of the block releases the lock.
     console.log(`single ${gpu.name} ${gpu.token}`);
-  } finally {
-    await gpu.release();
   }
 
   // The job holds no GPU until two are free, so two such jobs cannot deadlock.
-  const pair = await client.lockAny(GPUS, { count: 2, wait: 600 });
-  try {
-    for (const [name, token] of pair.tokens) console.log(`pair ${name} ${token}`);
-  } finally {
-    await pair.release();
-  }
+  await using pair = await client.lockAny(GPUS, { count: 2, wait: 600 });
+  for (const [name, token] of pair.tokens) console.log(`pair ${name} ${token}`);
 }
 
 main();

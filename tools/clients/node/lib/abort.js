@@ -3,8 +3,14 @@
 // addEventListener() searches all listeners of a signal, which takes quadratic time if thousands of tasks share one.
 "use strict";
 
-/** @type {WeakMap<AbortSignal, {callbacks: Set<() => void>, handleEvent(): void}>} */
+/** @type {WeakMap<AbortSignal, ReturnType<typeof newListener>>} */
 const listeners = new WeakMap();
+
+function newListener() {
+  /** @type {Set<() => void>} */
+  const callbacks = new Set();
+  return { callbacks, handleEvent: () => callbacks.forEach((notify) => notify()) };
+}
 
 /**
  * Calls `callback` when `signal` becomes aborted.  Returns a function that unsubscribes.
@@ -12,14 +18,12 @@ const listeners = new WeakMap();
  */
 function onAbort(signal, callback) {
   if (!signal) return () => {};
-  const known = listeners.get(signal), callbacks = known ? known.callbacks : new Set();
-  const listener = known || { callbacks, handleEvent: () => callbacks.forEach((notify) => notify()) };
-  listeners.set(signal, listener);
-  if (!callbacks.size) signal.addEventListener("abort", listener.handleEvent);
+  const { callbacks, handleEvent } = listeners.getOrInsertComputed(signal, newListener);
+  if (!callbacks.size) signal.addEventListener("abort", handleEvent);
   callbacks.add(callback);
   return () => {
     callbacks.delete(callback);
-    if (!callbacks.size) signal.removeEventListener("abort", listener.handleEvent);
+    if (!callbacks.size) signal.removeEventListener("abort", handleEvent);
   };
 }
 

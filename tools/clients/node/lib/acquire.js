@@ -25,7 +25,7 @@ const LATE_CLEANUP = 0.25; // Time for the release after that request, which the
 function abandon(gateways, names, owner_id, waiter) {
   const end = now() + CLEANUP;
   return Promise.allSettled(names.map((lock_id) => {
-    const body = { lock_id, owner_id, ...(waiter && waiter.fields) };
+    const body = { lock_id, owner_id, ...waiter?.fields };
     return gateways.request("cannot release", "/locks/release", body, end, undefined, { kind: "abandon" });
   }));
 }
@@ -60,7 +60,7 @@ async function acquire(gateways, target, options) {
   }
   checkAtMost(failed, atMost);
   if (atLeast !== undefined) checkDuration(failed, "atLeast", atLeast);
-  if (signal) signal.throwIfAborted();
+  signal?.throwIfAborted();
   // The owner is never reused, so a delayed request cannot affect a later lock.
   const owner_id = uniqueId();
   /** @type {import("./gateways").Fields} */
@@ -114,7 +114,7 @@ async function acquire(gateways, target, options) {
     throw new UnavailableError(`${failed}: each grant arrived with under half of its lease left: use a longer ttl`);
   } catch (error) {
     let cleanup;
-    if (waiter && waiter.uncertain) {
+    if (waiter?.uncertain) {
       const release = () => abandon(gateways, names, owner_id, waiter);
       waiter.abandon(release);
       cleanup = release();

@@ -41,7 +41,7 @@ function sleep(seconds, signal) {
       unsubscribe();
       resolve();
     };
-    const timer = setTimeout(finish, signal && signal.aborted ? 0 : Math.max(0, seconds * 1000));
+    const timer = setTimeout(finish, signal?.aborted ? 0 : Math.max(0, seconds * 1000));
     const unsubscribe = onAbort(signal, finish);
   });
 }
@@ -64,12 +64,11 @@ class Wakeup {
    */
   async wait(deadline, signal) {
     const unsubscribe = onAbort(signal, () => this.notify());
-    for (let left = 0; !this.isSet && !(signal && signal.aborted) && (left = deadline() - now()) > 0; ) {
-      let timer;
-      await new Promise((resolve) => {
-        this.notify = () => resolve(undefined);
-        timer = setTimeout(this.notify, Math.min(left, 3600) * 1000); // A very long timer would fire immediately.
-      });
+    for (let left; !this.isSet && !signal?.aborted && (left = deadline() - now()) > 0; ) {
+      const { promise, resolve } = Promise.withResolvers();
+      this.notify = () => resolve(undefined);
+      const timer = setTimeout(this.notify, Math.min(left, 3600) * 1000); // A very long timer would fire immediately.
+      await promise;
       clearTimeout(timer);
     }
     unsubscribe();

@@ -103,8 +103,7 @@ class Gateways {
     if (!kind) return this.retry(failed, path, body, end, signal, options);
     // Many waits can end together.  All leave their queues, unless the gateways stop responding.
     const deadline = () => Math.max(end, Math.min(this.responded + CLEANUP, endMax));
-    const limit = this.limits.get(kind) || new Semaphore(CALLS);
-    this.limits.set(kind, limit);
+    const limit = this.limits.getOrInsertComputed(kind, () => new Semaphore(CALLS));
     const admitted = await limit.acquire(deadline, signal);
     try {
       return await this.retry(failed, path, body, admitted ? deadline() : -Infinity, signal, options);
@@ -123,7 +122,7 @@ class Gateways {
     const first = this.first, count = this.urls.length;
     let cause = "timed out", failures = 0, untrusted = 0, refreshed = false, resent = false;
     for (;;) {
-      if (signal) signal.throwIfAborted();
+      signal?.throwIfAborted();
       const left = end - now();
       if (left <= 0) {
         throw new UnavailableError(`${failed}: no gateway completed the request in time (last error: ${cause})`);
@@ -136,7 +135,7 @@ class Gateways {
       let pause = 0.05 + Math.random() * 0.2;
       try {
         const reply = await this.send(url, path, wait ? { ...body, wait } : body, timeout, signal);
-        resent = resent || reply.retried;
+        resent ||= reply.retried;
         if (!refreshed && this.discardRejectedToken(reply)) {
           refreshed = true;
           continue;
@@ -227,9 +226,8 @@ class Gateways {
    * @param {AbortSignal} [signal] @returns {Promise<Reply>}
    */
   async send(url, path, body, timeout, signal, stream = false) {
-    if (signal) signal.throwIfAborted();
-    const pool = this.pools.get(url) || Pool.get(url, this.ca);
-    this.pools.set(url, pool);
+    signal?.throwIfAborted();
+    const pool = this.pools.getOrInsertComputed(url, () => Pool.get(url, this.ca));
     // A failover during a DNS outage needs every gateway's addresses.  Lookups can queue, so this gateway's is first.
     pool.name.refresh();
     for (const name of this.names) name.refresh();
@@ -247,7 +245,7 @@ class Gateways {
       if (reply.status >= 500 || (path === "/locks/wait" && [404, 405].includes(reply.status))) pool.closeIdle();
       return reply;
     } catch (error) {
-      if (!(signal && signal.aborted)) pool.closeIdle();
+      if (!signal?.aborted) pool.closeIdle();
       throw error;
     } finally {
       clearTimeout(timer);

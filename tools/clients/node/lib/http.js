@@ -38,9 +38,7 @@ class Pool {
    * @param {string} url @param {string | undefined} ca
    */
   static get(url, ca) {
-    const key = `${url} ${ca}`, pool = pools.get(key) || new Pool(url, ca);
-    pools.set(key, pool);
-    return pool;
+    return pools.getOrInsertComputed(`${url} ${ca}`, () => new Pool(url, ca));
   }
 
   /** @param {string} url @param {string | undefined} ca */
@@ -142,11 +140,11 @@ class Exchange {
     this.request = undefined;
     /** @type {((reason: Error) => void) | undefined} */
     this.cancelConnect = undefined;
-    /** @type {Promise<Reply>} */
-    this.reply = new Promise((resolve, reject) => {
-      this.resolve = resolve;
-      this.reject = reject;
-    });
+    /** @type {PromiseWithResolvers<Reply>} */
+    const { promise, resolve, reject } = Promise.withResolvers();
+    this.reply = promise;
+    this.resolve = resolve;
+    this.reject = reject;
   }
 
   /**
@@ -156,8 +154,8 @@ class Exchange {
   fail(error) {
     if (this.finished) return;
     this.finished = true;
-    if (this.request) this.request.destroy();
-    if (this.cancelConnect) this.cancelConnect(error);
+    this.request?.destroy();
+    this.cancelConnect?.(error);
     this.reject(error);
   }
 

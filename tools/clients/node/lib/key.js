@@ -1,7 +1,7 @@
 // Maps any string to a lock name.
 "use strict";
 
-const { createHash } = require("node:crypto");
+const { hash } = require("node:crypto");
 
 const ESCAPED = /[^A-Za-z0-9_.:-]|^[.-]|\.(?=lo?ck$)/gu;
 
@@ -17,7 +17,7 @@ function percentEncode(character) {
 function key(text) {
   if (typeof text !== "string") throw new TypeError(`cannot make a key of type ${typeof text}: expected a string`);
   const name = text.replace(ESCAPED, percentEncode) || "%";
-  return name.length <= 255 ? name : `${name.slice(0, 190)}~${createHash("sha256").update(name).digest("hex")}`;
+  return name.length <= 255 ? name : `${name.slice(0, 190)}~${hash("sha256", name)}`;
 }
 
 module.exports = { key };

@@ -67,13 +67,16 @@ async function dispose(release) {
 
 /** One or more locks that are renewed, lost and released together. */
 class Lease {
+  // These fields are private: logging a lock must not print credentials, and JSON.stringify() fails on a timer.
+  #gateways;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #timer;
+
   /** @param {Gateways} gateways @param {Grant} grant */
   constructor(gateways, grant) {
     const { holds, ttl, expiry, atMost = Infinity, atLeast, defersResult, canShorten, adopter, openTicket } = grant;
     this.owner = holds[0].owner_id;
-    // These are not enumerable: logging a lock must not print credentials, and JSON.stringify() fails on a timer.
-    for (const key of ["_gateways", "_timer"]) Object.defineProperty(this, key, { writable: true });
-    this._gateways = gateways;
+    this.#gateways = gateways;
     this._holds = holds;
     this._label = quote(holds.map((hold) => hold.lock_id));
     this._ttl = ttl;
@@ -101,13 +104,11 @@ class Lease {
     this._note = undefined;
     this._queue = Promise.resolve();
     this._renewAt = Infinity;
-    /** @type {ReturnType<typeof setTimeout> | undefined} */
-    this._timer = undefined;
     this._schedule();
   }
 
   get signal() {
-    if (!this._done) this._done = new AbortController();
+    this._done ??= new AbortController();
     this._remaining();
     if (this._outcome) this._stop(this._outcome);
     return this._done.signal;
@@ -174,7 +175,7 @@ class Lease {
       process.emitWarning(new TypeError(`the release of ${this._label} ignores an argument: ${Object(error).message}`));
     }
     if (this._released) return;
-    this._failed = Boolean(options && options.failed);
+    this._failed = Boolean(options?.failed);
     if (this._releaseFinishesJob) return this._finish(false, false);
     const { end, loss } = this._beginRelease(), result = this._failed ? this._result(true) : undefined;
     if (now() < this._periodEnd) this._releaseAfterPeriod();
@@ -203,7 +204,7 @@ class Lease {
 
   _beginRelease() {
     this._released = true;
-    const end = now() + Math.max(CLEANUP, Math.min(this._remaining(), this._gateways.timeout));
+    const end = now() + Math.max(CLEANUP, Math.min(this._remaining(), this.#gateways.timeout));
     this._stop("released");
     return { end, loss: this._outcome instanceof LockLostError && this._outcome };
   }
@@ -228,7 +229,7 @@ class Lease {
     }
     // An older gateway or cluster can only confirm that the job still has the lock.
     const body = { ...this._holds[0], ttl: Math.min(this._periodTtl, 1) };
-    const reply = await this._gateways.request(`cannot finish the job ${this._label}`, "/locks/renew", body, end);
+    const reply = await this.#gateways.request(`cannot finish the job ${this._label}`, "/locks/renew", body, end);
     if (reply.status === 409 && now() < this._deadlines[0]) {
       throw new LockLostError(`lost lock ${this._label}: ${detailOf(reply)}`);
     }
@@ -238,11 +239,11 @@ class Lease {
   _releaseHolds(end, result, keep) {
     // The prefix reports a loss, which the cluster cannot see if its time stood still during an outage.
     const prefix = this._outcome instanceof LockLostError ? "lost-" : "";
-    const request_id = prefix + (this._adopter || this.owner).slice(-16), isOld = now() < this._gateways.oldUntil;
+    const request_id = prefix + (this._adopter || this.owner).slice(-16), isOld = now() < this.#gateways.oldUntil;
     return finishAll(this._holds.map(async (hold, index) => {
       const failed = `cannot release "${hold.lock_id}"`;
       const body = { keep, ...hold, ...this._openTicket, ...(isOld ? {} : { request_id, ...result }) };
-      const reply = await this._gateways.request(failed, "/locks/release", body, end, undefined, { kind: "release" });
+      const reply = await this.#gateways.request(failed, "/locks/release", body, end, undefined, { kind: "release" });
       if (reply.body.released === true) return;
       if (reply.body.type !== "urn:holdfast:problem:not-held") {
         throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
@@ -259,7 +260,7 @@ class Lease {
 
   /** Returns the time limit of a renewal that the caller requests.  A failure must leave time for an automatic one. */
   _callEnd() {
-    return now() + Math.min(this._remaining() / 2, this._gateways.timeout);
+    return now() + Math.min(this._remaining() / 2, this.#gateways.timeout);
   }
 
   _renewalTtl() {
@@ -289,8 +290,8 @@ class Lease {
    * @param {Outcome} outcome
    */
   _stop(outcome) {
-    const first = (this._outcome = this._outcome || outcome);
-    clearTimeout(this._timer);
+    const first = (this._outcome ??= outcome);
+    clearTimeout(this.#timer);
     if (!this._done || this._done.signal.aborted) return;
     this._done.abort(typeof first === "string" ? new HoldfastError(`lock ${this._label} has been ${first}`) : first);
   }
@@ -311,7 +312,7 @@ class Lease {
    */
   async _renew(failed, index, fields, end, ttl = this._renewalTtl()) {
     const body = { ...this._holds[index], ttl, ...fields };
-    const reply = await this._gateways.request(failed, "/locks/renew", body, end, this.signal, renewalOptions(ttl));
+    const reply = await this.#gateways.request(failed, "/locks/renew", body, end, this.signal, renewalOptions(ttl));
     this.check();
     if (reply.status === 409) this._stop(new LockLostError(`lost lock "${body.lock_id}": ${detailOf(reply)}`));
     const expiry = reply.body.token === body.token ? expiryOf(reply, "renewed") : undefined;
@@ -347,8 +348,8 @@ class Lease {
     } catch (error) { // The next tick tries again.
       this._renewalError = messageOf(error);
     }
-    const previous = this._timer;
-    if (!this._outcome) this._timer = setTimeout(() => this._tick(), pause * 1000);
+    const previous = this.#timer;
+    if (!this._outcome) this.#timer = setTimeout(() => this._tick(), pause * 1000);
     clearTimeout(previous);
   }
 

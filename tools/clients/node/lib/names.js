@@ -32,9 +32,7 @@ class Name {
    * @param {string} hostname As in a URL, where an IPv6 address has brackets.
    */
   static get(hostname) {
-    const name = names.get(hostname) || new Name(hostname.replace(/^\[|\]$/g, ""));
-    names.set(hostname, name);
-    return name;
+    return names.getOrInsertComputed(hostname, () => new Name(hostname.replace(/^\[|\]$/g, "")));
   }
 
   /** @param {string} host */

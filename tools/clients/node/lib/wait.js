@@ -55,8 +55,7 @@ class WaitLease {
    * @param {Waiter} waiter @param {unknown} generation @param {number} end @param {AbortSignal} [signal]
    */
   async sleep(waiter, generation, end, signal) {
-    const group = this.sleeping.get(generation) || new Set();
-    this.sleeping.set(generation, group.add(waiter));
+    const group = this.sleeping.getOrInsertComputed(generation, () => new Set()).add(waiter);
     this.needed.set();
     if (!this.polling) this.poll();
     await waiter.woken.wait(() => end, signal);
@@ -132,8 +131,7 @@ class Waiter {
   /** @param {Gateways} gateways @param {number} lockTtl */
   constructor(gateways, lockTtl) {
     const ttl = Math.max(1, Math.min(Math.floor(lockTtl), TTL_MAX));
-    this.lease = gateways.waitLeases.get(ttl) || new WaitLease(gateways, ttl);
-    gateways.waitLeases.set(ttl, this.lease);
+    this.lease = gateways.waitLeases.getOrInsertComputed(ttl, () => new WaitLease(gateways, ttl));
     this.fields = { wait_id: this.lease.id, ticket: ++this.lease.lastTicket };
     this.ready = false; // A poll has reported the ticket since the latest acquire started.
     this.uncertain = true; // The cluster may still have this waiter, or a grant for it.
@@ -162,7 +160,7 @@ class Waiter {
         this.ready = false;
         this.woken = new Wakeup();
         const reply = await gateways.request(failed, path, body, end, signal, { kind, attempt, endMax });
-        retried = retried || reply.retried;
+        retried ||= reply.retried;
         if (reply.status !== 409 || reply.body.queued !== true) {
           this.uncertain = retried || (queued && reply.status !== 200 && reply.status !== 409);
           return reply;
@@ -170,7 +168,7 @@ class Waiter {
         await lease.sleep(this, String(reply.body.generation), waitEnd, signal);
         const cause = this.error;
         if (cause) throw new HoldfastError(`${failed}: ${messageOf(cause)}`, Object(cause).status, { cause });
-        if (signal) signal.throwIfAborted();
+        signal?.throwIfAborted();
         // A ticket that was sent twice may have been queued twice, so a poll can deliver a grant that has ended.
         const grant = queued || retried ? undefined : this.grant;
         if (grant && Number(expiryOf(grant, "lock_acquired")) - now() >= validityMin) return grant;

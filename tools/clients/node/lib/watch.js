@@ -88,16 +88,14 @@ class Watch {
 
   /** @param {AbortSignal} [signal] @returns {AsyncGenerator<State, void>} */
   async *states(signal) {
-    const stop = () => this.stop(signal && signal.reason);
-    if (signal) {
-      signal.throwIfAborted();
-      signal.addEventListener("abort", stop);
-    }
+    const stop = () => this.stop(signal?.reason);
+    signal?.throwIfAborted();
+    signal?.addEventListener("abort", stop);
     this.run().catch((error) => this.stop(error));
     try {
       for (let last; ; ) {
         this.done.signal.throwIfAborted();
-        if (this.latest && this.latest.current && now() - this.confirmed > STALE) this.publishOutage(UNCONFIRMED);
+        if (this.latest?.current && now() - this.confirmed > STALE) this.publishOutage(UNCONFIRMED);
         const state = this.latest;
         if (!state || (last && last.current === state.current && isDeepStrictEqual(last.locks, state.locks))) {
           await new Promise((resolve) => (this.notify = resolve));
@@ -108,7 +106,7 @@ class Watch {
       }
     } finally {
       stop();
-      if (signal) signal.removeEventListener("abort", stop);
+      signal?.removeEventListener("abort", stop);
     }
   }
 
