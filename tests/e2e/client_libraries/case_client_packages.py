@@ -12,7 +12,8 @@ import signal
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from client_drivers import GO_MODULE, GUIDE, ROOT, VERSION, Program, build_packages, install, make_repository, run
+from client_drivers import (GO_MODULE, GO_VERSION, GUIDE, ROOT, VERSION, Program, build_packages, install,
+                            make_repository, run)
 from client_examples import EXAMPLES, Candidate, build_program
 from cluster import check, equal, run_case
 from gateway_join import join_gateway
@@ -46,7 +47,7 @@ def check_readmes(t):
     """Each package describes itself with the guide's first program, which this test runs."""
     for tag, path in (("python", f"python-package/holdfast_client-{VERSION}.dist-info/METADATA"),
                       ("js", "node-package/node_modules/holdfast/README.md"),
-                      ("go", f"gopath/pkg/mod/{GO_MODULE}@v{VERSION}/README.md")):
+                      ("go", f"gopath/pkg/mod/{GO_MODULE}@{GO_VERSION}/README.md")):
         equal(code_blocks(Path(t.directory, path).read_text(), tag), code_blocks(GUIDE, tag)[:1], f"examples in {path}")
 
 

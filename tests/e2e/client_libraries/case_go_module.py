@@ -21,10 +21,10 @@ def build(project, imported, commands, env):
     return (project / "go.mod").read_text()
 
 
-def both_import_paths_work(repository, version, url, module):
-    run(["git", "tag", version], repository)
+def both_import_paths_work(repository, release, version, url, module):
+    run(["git", "tag", release], repository)
     for _ in range(2):
-        equal(run([COMMAND, version, url], repository), f"tools/clients/go/{version}\n", "the module's tag")
+        equal(run([COMMAND, release, url], repository), f"tools/clients/go/{version}\n", "the module's tag")
     # git maps the public URL to the local repository.  Outside GitHub, Go tries only the allowed protocols.
     protocols = "file" if module.startswith("github.com/") else "file:https"
     env = {"GOPRIVATE": module.split("/")[0], "GIT_ALLOW_PROTOCOL": protocols, "GIT_CONFIG_COUNT": "1",
@@ -38,8 +38,9 @@ def both_import_paths_work(repository, version, url, module):
 
 def bad_arguments_change_no_tag(repository):
     before = run(["git", "show-ref"], repository)
-    for version, url, status in (("v0.7.0", "github.com/OTHER/holdfast", 1), ("v0.9.9", "github.com/OWNER/holdfast", 1),
-                                 ("0.7.0", "github.com/OWNER/holdfast", 2), ("v0.7.0", "git@github.com:a/b", 2)):
+    for version, url, status in (("v2.0.0", "github.com/OTHER/holdfast", 1), ("v0.9.9", "github.com/OWNER/holdfast", 1),
+                                 ("2.0.0", "github.com/OWNER/holdfast", 2), ("v2.0.0", "git@github.com:a/b", 2),
+                                 ("v3.0.0", "github.com/OWNER/holdfast", 2)):
         done = subprocess.run([COMMAND, version, url], cwd=repository, capture_output=True, check=False)
         equal(done.returncode, status, f"the exit status for {version} and {url}")
     equal(run(["git", "show-ref"], repository), before, "the references")
@@ -50,9 +51,9 @@ def main(t):
         raise Missing("golang-go", "e2e")
     os.environ["GOCACHE"] = os.path.join(t.build, "tests/e2e/go-cache")
     repository = make_repository(t)
-    both_import_paths_work(repository, "v0.7.0", "https://github.com/OWNER/holdfast",
+    both_import_paths_work(repository, "v2.0.0", "v1.1.0", "https://github.com/OWNER/holdfast",
                            "github.com/OWNER/holdfast/tools/clients/go")
-    both_import_paths_work(repository, "v0.7.1", "https://git.invalid/team/locks",
+    both_import_paths_work(repository, "v1.0.1", "v1.0.1", "https://git.invalid/team/locks",
                            "git.invalid/team/locks.git/tools/clients/go")
     bad_arguments_change_no_tag(repository)
     equal(run(["git", "status", "--short"], repository), "", "changes in the working tree")

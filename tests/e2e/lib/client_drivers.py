@@ -22,6 +22,7 @@ LIMIT_S = 90
 VERSION = re.search(r"version: '(.*?)'", (ROOT / "meson.build").read_text())[1]
 GUIDE = (ROOT / "docs/guides/client-libraries.md").read_text()
 GO_MODULE = "holdfast.invalid/holdfast"
+GO_VERSION = subprocess.check_output([ROOT / "packaging/release/go-version", f"v{VERSION}"], text=True).strip()
 LANGUAGES = os.environ.get("HOLDFAST_TEST_CLIENTS", "python,async,node,go,java").split(",")
 
 
@@ -49,10 +50,10 @@ def build_packages(t):
     run([ROOT / "packaging/release/clients", packages], t.directory)
     versions = packages / GO_MODULE / "@v"
     versions.mkdir(parents=True)
-    shutil.copy(source / "go.mod", versions / f"v{VERSION}.mod")
-    with zipfile.ZipFile(versions / f"v{VERSION}.zip", "w") as module:
+    shutil.copy(source / "go.mod", versions / f"{GO_VERSION}.mod")
+    with zipfile.ZipFile(versions / f"{GO_VERSION}.zip", "w") as module:
         for path in filter(Path.is_file, source.rglob("*")):
-            module.write(path, f"{GO_MODULE}@v{VERSION}/{path.relative_to(source)}")
+            module.write(path, f"{GO_MODULE}@{GO_VERSION}/{path.relative_to(source)}")
     return packages
 
 
@@ -90,7 +91,7 @@ def install_go(project, source, origin):
     shutil.copy(DRIVERS / "driver.go", project)
     edit, env = f"-replace={GO_MODULE}={source}/tools/clients/go", {}
     if origin == "package":
-        edit, env = f"-require={GO_MODULE}@v{VERSION}", {"GOPROXY": f"file://{source}"}
+        edit, env = f"-require={GO_MODULE}@{GO_VERSION}", {"GOPROXY": f"file://{source}"}
     elif origin == "git":
         # git maps the guide's module path to the local repository, and may use no other protocol.
         edit = f"-replace={GO_MODULE}=" + re.search(r"`(github\.com/\S+@main)`", GUIDE)[1]
