@@ -5,6 +5,7 @@
 #include "raftstore/base/log.h"
 #include "raftstore/base/proc.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -54,6 +55,7 @@ static bool receive_packet(int socket, const char *word, int *ret_fds, size_t n)
     size_t n_got = 0;
     if (c != NULL && c->cmsg_level == SOL_SOCKET && c->cmsg_type == SCM_RIGHTS) {
         n_got = (c->cmsg_len - CMSG_LEN(0)) / sizeof fds[0];
+        assert(n_got <= sizeof fds / sizeof fds[0]); /* The kernel drops what exceeds `space`. */
         memcpy(fds, CMSG_DATA(c), n_got * sizeof fds[0]);
     }
     if (n_got == n && size == (ssize_t)strlen(word) && memcmp(text, word, strlen(word)) == 0) {
