@@ -3,6 +3,7 @@
 
 #include "raftstore/options/suggest.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -50,6 +51,7 @@ void suggest_offer_words(struct suggestions *s, const char *words, const char *s
 char *suggest_text(struct suggestions *s)
 {
     struct buf text = BUF_INIT;
+    assert(s->n <= SUGGESTIONS_MAX);
     for (unsigned i = 0; i < s->n; i++)
         buf_printf(&text, "%s'%s'",
                    i == 0          ? ": did you mean "
