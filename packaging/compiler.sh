@@ -5,7 +5,7 @@
 # such as /opt/gcc or /usr/local.  GCC finds its parts relative to its executable, so that directory can be mounted
 # anywhere.
 
-compiler_mount_point=/opt/holdfast-compiler
+compiler_mount_point=/opt/host-compiler
 
 # Print the path of the executable behind $CC or gcc, either of which can be a wrapper script.
 compiler_executable() {

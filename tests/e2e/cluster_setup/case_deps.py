@@ -195,7 +195,7 @@ def old_tools_are_refused_before_any_installation(directory):
 
 def packaging_finds_traces_of_the_compiler(directory):
     directory /= "traces"
-    lent = "/opt/holdfast-compiler"
+    lent = "/opt/host-compiler"
     write(directory / "main.c", "int main() { return 0; }\n")
     write(directory / "text.c", f'const char *path = "{lent}/lib";\n')
     programs = {"clean": [], "rpath": ["-Wl,-rpath,/opt/gcc/lib"], "library": ["-Wl,--no-as-needed", "-lgcc_s"],
