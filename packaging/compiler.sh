@@ -34,7 +34,7 @@ compiler_write_commands() { # ROOT EXECUTABLE
     # The built-in specs replace those of the installation.  conda-forge's, for example, give every program a run-time
     # path into the compiler.  Only the sanitizers need that path.
     chroot "$root/" "$executable" -dumpspecs >"$root$specs" || return
-    printf '*link:\n+ %%{fsanitize=*:-rpath %s/lib}\n\n' "$prefix" >>"$root$specs"
+    printf '*link:\n+ -rpath-link /usr/lib/%s %%{fsanitize=*:-rpath %s/lib}\n\n' "$multiarch" "$prefix" >>"$root$specs"
     # A compiler from elsewhere has its own system root, and does not know Debian's multiarch directories.
     rm -f "$root"/usr/local/bin/{gcc,cc}
     cat >"$root/usr/local/bin/gcc" <<END
