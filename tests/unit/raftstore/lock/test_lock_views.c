@@ -107,7 +107,7 @@ static void expect_prefix(
     struct listing l = {.n_max = n_max};
     lock_list_prefix(f->t, bytes_str(prefix), bytes_str(after), add_name, NULL, &l);
     buf_add(&l.text, "", 1);
-    assert_string_equal(l.text.data, want);
+    assert_string_equal((const char *)l.text.data, want);
     buf_deinit(&l.text);
 }
 
@@ -116,7 +116,7 @@ static void expect_list(struct fixture *f, const char *path, const char *after, 
     struct listing l = {.n_max = 100};
     assert_int_equal(lock_list(f->t, bytes_str(path), bytes_str(after), add_name, &l), LOCK_OK);
     buf_add(&l.text, "", 1);
-    assert_string_equal(l.text.data, want);
+    assert_string_equal((const char *)l.text.data, want);
     buf_deinit(&l.text);
 }
 
