@@ -6,9 +6,11 @@ import subprocess
 from cluster import Failed, Skip, wait_for
 
 BUILD = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "released", "build")
-# Oldest first.  A new release also needs an archive of its data and entries in tests/released/selection.py.
+# Oldest first.  Each release has an archive of its data in tests/released, which must always open.
 RELEASES = {"0.1.0": "c93f7a8", "0.2.0": "b36d88d", "0.3.0": "18e359e8", "0.4.0": "49b1d49b", "0.5.0": "510a2547",
-            "0.6.0": "7b647ed9", "0.7.0": "def8b454", "0.8.0": "b46eff4a", "0.9.0": "d20b1ae9"}
+            "0.6.0": "7b647ed9", "0.7.0": "def8b454", "0.8.0": "b46eff4a", "0.9.0": "d20b1ae9",
+            "1.0.0": "7c7c1413"}
+PREVIOUS = "1.0.0"  # The release whose programs must work with the current ones.
 
 
 def is_at_least(commit, version):
@@ -17,7 +19,7 @@ def is_at_least(commit, version):
     return commit not in commits[:commits.index(RELEASES[version])]
 
 
-def programs(commit):
+def programs(commit=RELEASES[PREVIOUS]):
     """Return the directory with a commit's programs, building them if necessary."""
     done = subprocess.run([BUILD, commit], stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     if done.returncode == 77:
