@@ -10,7 +10,6 @@
 #define HTTP_PREFIX      "http/"
 #define LOST_PREFIX      "lost-" /* Begins the request ID of a holder that has given up its lock. */
 #define RANDOM_DIGITS    16u     /* At the end of a client library's owner ID. */
-#define OLD_RANDOM_DIGITS 32u
 
 static bool starts_with(struct bytes text, const char *prefix)
 {
@@ -31,21 +30,19 @@ static size_t cut_number(struct bytes *text, const char *digits)
     return n_digits;
 }
 
-/* Find the host in a client library's ID, which is "PROGRAM@HOST-PID-RANDOM", or before version 0.9.0
- * "HOST-PID-RANDOM".  Return: the number of digits in RANDOM, or 0 for any other ID. */
-static size_t parse_library_id(struct bytes id, struct bytes *ret_host)
+/* Find the host in a client library's ID, which is "PROGRAM@HOST-PID-RANDOM".
+ * Return: false for any other ID. */
+static bool parse_library_id(struct bytes id, struct bytes *ret_host)
 {
-    size_t n_random = cut_number(&id, "0123456789abcdef");
-    if (n_random == 0 || cut_number(&id, "0123456789") == 0)
-        return 0;
+    if (cut_number(&id, "0123456789abcdef") != RANDOM_DIGITS || cut_number(&id, "0123456789") == 0)
+        return false;
     const char *begin = id.data, *end = begin + id.size, *host = end;
     while (host > begin && host[-1] != '@' && host[-1] != '/')
         host--;
-    bool has_program = host > begin && host[-1] == '@';
-    if (n_random != (has_program ? RANDOM_DIGITS : OLD_RANDOM_DIGITS))
-        return 0;
+    if (host == begin || host[-1] != '@')
+        return false;
     *ret_host = bytes_of(host, (size_t)(end - host));
-    return n_random;
+    return true;
 }
 
 static uint64_t owner_hash(const struct lock_record *r)
@@ -70,8 +67,7 @@ static bool reports_loss(const struct lock_command *c)
 }
 
 /* Describe the holder of a hold.  Return: true if it keeps the hold alive for as long as it relies on it. */
-static bool
-find_holder(const struct applied_command *s, const struct lock_record *r, struct lock_loss *ret)
+static bool find_holder(const struct lock_record *r, struct lock_loss *ret)
 {
     *ret = (struct lock_loss){.user = r->account, .host = r->texts[RECORD_HOST]};
     if (r->kind != LOCK_KIND_API) { /* Only a mount knows which of its leases it renews. */
@@ -83,14 +79,8 @@ find_holder(const struct applied_command *s, const struct lock_record *r, struct
         return r->ttl_ms == 0 || r->job != LOCK_JOB_NONE;
     }
     bool is_adopted = r->texts[RECORD_PROGRAM].size > 0; /* A gateway names no other program. */
-    size_t n_random =
-        parse_library_id(r->texts[is_adopted ? RECORD_PROGRAM : RECORD_OWNER], &ret->host);
     ret->holder = LOSER_LIBRARY;
-    /* Before version 0.6.0 and its feature level, a library leaves a finished job's lease to expire without
-     * saying so.  With an old ID, only a job, an adoption or a release rules that out. */
-    if (n_random == OLD_RANDOM_DIGITS)
-        return r->job != LOCK_JOB_NONE || is_adopted || r->ending == LOCK_ENDING_RELEASED;
-    return n_random != 0 && lock_level(s->table) >= LOCK_LEVEL_JOBS;
+    return parse_library_id(r->texts[is_adopted ? RECORD_PROGRAM : RECORD_OWNER], &ret->host);
 }
 
 /* Return true if the holder has left its lease to expire.  The cache covers the moment between the result
@@ -100,14 +90,6 @@ static bool is_left(const struct node_losses *l, const struct lock_record *r)
     return r->handover == LOCK_HANDOVER_DETACH || r->handover == LOCK_HANDOVER_FINISH ||
            l->finished[r->token % NODE_LOSSES_CACHE] == r->token ||
            (r->job == LOCK_JOB_SCHEDULED && starts_with(r->texts[RECORD_NOTE], RUN_NOTE_ENDED));
-}
-
-/* A library before 1.0.0 releases a lost lock like any other.  It cannot have kept a lease through an outage
- * that was longer than the TTL.  Jobs and adopted leases are excluded, because their TTL changes. */
-static bool was_outlasted(const struct node_losses *l, const struct lock_record *r)
-{
-    return r->start_ns < l->outage_stamp_ns && r->ttl_ms != 0 && l->outage_ms >= r->ttl_ms &&
-           r->job == LOCK_JOB_NONE && r->texts[RECORD_PROGRAM].size == 0;
 }
 
 static void
@@ -128,11 +110,10 @@ static void on_record(const struct applied_command *s, const struct lock_record 
     struct lock_loss loss;
     bool is_lost = false;
     if (r->ending == LOCK_ENDING_EXPIRED || r->ending == LOCK_ENDING_BROKEN) {
-        is_lost = find_holder(s, r, &loss) && !is_left(s->losses, r);
-    } else if (r->ending == LOCK_ENDING_RELEASED &&
-               (reports_loss(s->command) || was_outlasted(s->losses, r))) {
-        bool is_library = find_holder(s, r, &loss) && loss.holder == LOSER_LIBRARY;
-        is_lost = reports_loss(s->command) || (is_library && !is_left(s->losses, r));
+        is_lost = find_holder(r, &loss) && !is_left(s->losses, r);
+    } else if (r->ending == LOCK_ENDING_RELEASED && reports_loss(s->command)) {
+        (void)find_holder(r, &loss);
+        is_lost = true;
     }
     if (is_lost)
         add_loss(s, r, &loss);
@@ -148,7 +129,7 @@ static void on_finished(const struct applied_command *s)
         return;
     s->losses->finished[r.token % NODE_LOSSES_CACHE] = r.token;
     if (reports_loss(s->command)) {
-        (void)find_holder(s, &r, &loss);
+        (void)find_holder(&r, &loss);
         add_loss(s, &r, &loss);
     }
 }
@@ -160,12 +141,6 @@ void node_losses_effects(struct node_losses *l,
                          int64_t offset_ns)
 {
     const struct applied_command s = {l, table, command, offset_ns};
-    if (command->op == LOCK_OP_TERM_START)
-        l->term_stamp_ns = command->stamp_ns;
-    if (command->op == LOCK_OP_TICK && command->run_ms != 0) {
-        l->outage_ms = command->run_ms;
-        l->outage_stamp_ns = l->term_stamp_ns;
-    }
     for (size_t i = 0; i < effects->n_records; i++)
         on_record(&s, &effects->records[i]);
     if (command->op == LOCK_OP_RENEW && effects->result.code == LOCK_OK &&

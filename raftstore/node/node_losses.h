@@ -13,9 +13,6 @@
 /* A zeroed struct is ready for use.  Free it with lock_losses_deinit(&l->table). */
 struct node_losses {
     struct lock_losses table;
-    uint64_t term_stamp_ns; /* Cluster time at the start of the last applied term. */
-    /* The last outage of the whole cluster, and the cluster time at which its term started. */
-    uint64_t outage_ms, outage_stamp_ns;
     /* Two caches, in which a value replaces any other with the same remainder: the tokens of jobs that
      * have reported a result, and the hashes of owners that have had a hold broken. */
     uint64_t finished[NODE_LOSSES_CACHE];

@@ -7,12 +7,11 @@
 
 #include <string.h>
 
-#define LIBRARY     "http/a/app@web-1-42-0123456789abcdef"
-#define OLD_LIBRARY "http/a/web-1-42-0123456789abcdef0123456789abcdef"
-#define EXPIRED     LOCK_ENDING_EXPIRED
-#define RELEASED    LOCK_ENDING_RELEASED
-#define BROKEN      LOCK_ENDING_BROKEN
-#define SCHEDULED   LOCK_JOB_SCHEDULED
+#define LIBRARY   "http/a/app@web-1-42-0123456789abcdef"
+#define EXPIRED   LOCK_ENDING_EXPIRED
+#define RELEASED  LOCK_ENDING_RELEASED
+#define BROKEN    LOCK_ENDING_BROKEN
+#define SCHEDULED LOCK_JOB_SCHEDULED
 #define LOSS(host, holder, reason)                                                                 \
     "host=\"" host "\",holder=\"" holder "\",reason=\"" reason "\"} 1005"
 #define LIBRARY_LOSS LOSS("web-1", "library", "expired")
@@ -27,19 +26,18 @@ struct row {
     uint8_t job, handover;
     bool is_mount;
     uint32_t outcome;
-    uint64_t outage_ms; /* An outage during the hold. */
     const char *note, *adopter, *request_id;
 };
 
 static const struct row rows[] = {
     {"h/1", EXPIRED, 0, LOSS("h", "mount", "expired"), .is_mount = true},
     {"h/1", BROKEN, 0, LOSS("h", "mount", "broken"), .is_mount = true},
-    {"h/1", RELEASED, 0, NULL, .is_mount = true, .outage_ms = 90000},
+    {"h/1", RELEASED, 0, NULL, .is_mount = true},
     {"h/1", EXPIRED, 1000, NULL, .is_mount = true},
     {"h/1", BROKEN, 1000, NULL, .is_mount = true},
 
     {"cli", EXPIRED, 1000, NULL, .job = LOCK_JOB_NONE},
-    {"cli", RELEASED, 1000, NULL, .outage_ms = 90000},
+    {"cli", RELEASED, 1000, NULL, .job = LOCK_JOB_NONE},
     {"cli", EXPIRED, 0, RUN_LOSS, .job = LOCK_JOB_ON_DEMAND},
     {"cli", EXPIRED, 1000, RUN_LOSS, .job = SCHEDULED},
     {"cli", EXPIRED, 1000, NULL, .job = SCHEDULED, .note = "ended with status 0, kept"},
@@ -50,7 +48,7 @@ static const struct row rows[] = {
     {"http/a/throttle", EXPIRED, 1000, NULL, .job = LOCK_JOB_NONE},
     {"http/a/123e4567-e89b-12d3-4456-426614174000", EXPIRED, 1000, NULL, .job = LOCK_JOB_NONE},
     {"http/a@b/1-42-0123456789abcdef", EXPIRED, 1000, NULL, .job = LOCK_JOB_NONE},
-    {"http/a/script", RELEASED, 1000, NULL, .outage_ms = 90000},
+    {"http/a/script", RELEASED, 1000, NULL, .job = LOCK_JOB_NONE},
     {"http/a/script", RELEASED, 1000, LOSS("h", "library", "expired"), .request_id = "lost-1"},
     {"http/a/script", EXPIRED, 1000, LIBRARY_LOSS, .adopter = "app@web-1-7-0123456789abcdef"},
 
@@ -61,14 +59,7 @@ static const struct row rows[] = {
     {LIBRARY, EXPIRED, 1000, NULL, .handover = LOCK_HANDOVER_DETACH},
     {LIBRARY, RELEASED, 1000, NULL, .request_id = "0123", .outcome = LOCK_OUTCOME_FAILED},
     {LIBRARY, RELEASED, 1000, LIBRARY_LOSS, .request_id = "lost-0123"},
-    {LIBRARY, RELEASED, 30000, LIBRARY_LOSS, .outage_ms = 30000},
-    {LIBRARY, RELEASED, 60000, NULL, .outage_ms = 30000},
-    {LIBRARY, RELEASED, 1000, NULL, .outage_ms = 30000, .job = SCHEDULED},
     {LIBRARY, LOCK_ENDING_REPLACED, 1000, NULL, .job = LOCK_JOB_NONE},
-
-    {OLD_LIBRARY, EXPIRED, 1000, NULL, .job = LOCK_JOB_NONE},
-    {OLD_LIBRARY, EXPIRED, 1000, LIBRARY_LOSS, .job = SCHEDULED},
-    {OLD_LIBRARY, RELEASED, 1000, LIBRARY_LOSS, .outage_ms = 30000},
 };
 
 static struct lock_table *table;
@@ -78,7 +69,7 @@ static struct bytes text_of(const char *text)
     return bytes_str(text != NULL ? text : "");
 }
 
-/* Apply a row's outage and its ending, at the cluster time 5 s. */
+/* Apply a row's ending, at the cluster time 5 s. */
 static void apply(struct node_losses *l, const struct row *row, int64_t offset_ns)
 {
     const struct lock_record record = {
@@ -97,15 +88,10 @@ static void apply(struct node_losses *l, const struct row *row, int64_t offset_n
         .ttl_ms = row->ttl_ms,
         .handover = row->handover,
     };
-    const struct lock_command commands[] = {
-        {.op = LOCK_OP_TERM_START, .stamp_ns = 2 * NS_PER_S},
-        {.op = LOCK_OP_TICK, .run_ms = row->outage_ms},
-        {.op = LOCK_OP_RELEASE, .outcome = row->outcome, .request_id = text_of(row->request_id)},
-    };
-    for (size_t i = 0; i < 3; i++)
-        node_losses_effects(l, table, &commands[i],
-                            &(struct lock_effects){.records = &record, .n_records = i == 2},
-                            offset_ns);
+    const struct lock_command release = {
+        .op = LOCK_OP_RELEASE, .outcome = row->outcome, .request_id = text_of(row->request_id)};
+    node_losses_effects(l, table, &release,
+                        &(struct lock_effects){.records = &record, .n_records = 1}, offset_ns);
 }
 
 /* Return true if the table has exactly this sample, or none if `sample` is NULL.  Empties the table. */
