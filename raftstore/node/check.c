@@ -74,12 +74,10 @@ static void check_data(const struct node_config *c)
         option_check_result("--member", rv, &message);
         free((void *)(uintptr_t)first.data);
     }
-    option_reader_locate("found", 0);
     option_reader_locate("bootstrap", 0);
     if (exists && c->found)
-        option_warn(
-            "--bootstrap (--found) is no longer needed: remove it, or this node will bootstrap "
-            "a second cluster if its disk is lost");
+        option_warn("--bootstrap is no longer needed: remove it, or this node will bootstrap "
+                    "a second cluster if its disk is lost");
 }
 
 /* The node raises its soft descriptor limit at startup, so only the hard limit matters. */

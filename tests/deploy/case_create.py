@@ -60,7 +60,7 @@ def main(t):
         check("'booted'" in done.stderr, done.stderr)
         m.run(f"rm -r /etc/holdfast/ca/mount-booted; holdfast cluster join {word}; test -e /locks/job")
         for one in json.loads(m.run("holdfast cluster invite --list --json").stdout)["invitations"]:
-            m.run(f"holdfast cluster invite --end {one['id']}")
+            m.run(f"holdfast cluster invite --revoke {one['id']}")
         wait_for("the end of the service with the last word", 90, lambda: m.show(UNIT, "ActiveState") == "inactive")
 
 

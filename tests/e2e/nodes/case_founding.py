@@ -96,7 +96,7 @@ def bootstrap_can_be_forced(c):
         shutil.rmtree(node.data)
     one, two, _ = c.nodes.values()
     for node in (one, two):
-        node.start(options=("--found",))
+        node.start(options=("--bootstrap",))
     c.wait_leader()
 
 

@@ -101,7 +101,7 @@ int host_read_node_file(const char *path, struct host_node *ret)
 
 bool host_has_node_config(void)
 {
-    static const char *const defining[] = {"id", "member", "data", "bootstrap", "found"};
+    static const char *const defining[] = {"id", "member", "data", "bootstrap"};
     struct config_file file;
     char *message = NULL;
     int rv = config_file_read(HOST_NODE_CONF, &file, &message);
@@ -164,7 +164,7 @@ static void add_members(struct buf *text, const char *const *members, bool stand
 
 int host_set_members(const char *const *members, bool standby)
 {
-    static const char *const own[] = {"member", "standby", "join", "bootstrap", "found"};
+    static const char *const own[] = {"member", "standby", "join", "bootstrap"};
     struct buf old = BUF_INIT, text = BUF_INIT;
     bool added = false;
     if (text_file_read(HOST_NODE_CONF, CONF_BYTES_MAX, &old) < 0)
