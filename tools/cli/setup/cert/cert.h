@@ -103,8 +103,8 @@ int cert_enable_renewal(struct cli *cli);
 /* ---- cert_list.c ----------------------------------------------------------------------------- */
 
 /* Copy recently seen certificates to HOST_CA_DIR, so that this host does not give their names or
- * node IDs to joining hosts.  That directory is imported into the registry, so from feature level 7
- * on, the caller removes the unrecorded certificates from the "list" responses first. */
+ * node IDs to joining hosts.  That directory is imported into the registry, so the caller removes
+ * the unrecorded certificates from the "list" responses first. */
 int cert_record(json_t *responses);
 int cert_record_one(const char *pem);
 

@@ -40,10 +40,6 @@ int cli_cert_verb(struct cli *cli, const struct cli_options *options, int n, cha
     if (!is_revoke && n > 1)
         return cli_fail(EXIT_USAGE, "cert %s takes no arguments (for a CA directory, write ./%s)",
                         verb, verb);
-    /* A script for an earlier release can mean a CA directory with this name. */
-    if (is_revoke && access("revoke/ca.key", F_OK) == 0)
-        return cli_fail(EXIT_USAGE, "cert revoke is ambiguous here: write ./revoke to issue from "
-                                    "that CA directory, or revoke from another working directory");
     if (opt->watch && (opt->force || cli->json))
         return cli_fail(EXIT_USAGE, "cert renew --watch cannot be used with --force or --json");
     if (is_rotate)

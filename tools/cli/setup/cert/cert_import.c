@@ -114,14 +114,12 @@ static void keep_recorded(const struct cert_import *m, json_t *response)
     (void)json_object_del(response, "unrecorded");
 }
 
-static int copy_seen(const struct cert_import *m, struct cert_client *client, bool has_registry)
+static int copy_seen(const struct cert_import *m, struct cert_client *client)
 {
     json_t *responses = cert_request(client, NULL, "list", 0), *response;
     const char *address;
-    json_object_foreach(responses, address, response) {
-        if (has_registry)
-            keep_recorded(m, response);
-    }
+    json_object_foreach(responses, address, response)
+        keep_recorded(m, response);
     int code = cert_record(responses);
     json_decref(responses);
     return code;
@@ -137,8 +135,8 @@ int cert_import(struct cert_client *client, uint64_t node_id)
     if (rv == 0)
         import_dirs(&m);
     identities_close(m.registry);
-    if ((rv == 0 || rv == -ENOTSUP) && access(CERT_AUTHORITY, F_OK) == 0)
-        code = copy_seen(&m, client, rv == 0);
+    if (rv == 0 && access(CERT_AUTHORITY, F_OK) == 0)
+        code = copy_seen(&m, client);
     json_decref(m.rows);
     free(m.trust);
     return code;

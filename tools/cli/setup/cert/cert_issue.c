@@ -51,7 +51,7 @@ static void record(struct cert_recorder *r, const struct cert_spec *spec, const 
     if (r->status == 0 || r->status == -EPERM)
         r->status = identities_record(r->registry, "issue", pem, r->node_id);
     free(pem);
-    if (r->status == 0 || r->status == -ENOTSUP)
+    if (r->status == 0)
         return;
     (void)fprintf(stderr,
                   "holdfast: warning: cannot record %s in the cluster: %s.  %s %s away and issue "

@@ -125,7 +125,7 @@ int cert_list(struct cli *cli)
                                       "/etc/holdfast; specify a directory with --tls");
     cert_inventory_init(&v, cli, dirs[0]);
     json_t *rows = rows_of(&v), *names = other_revoked_names(&v, rows);
-    bool complete = v.status == 0 || v.status == -ENOTSUP;
+    bool complete = v.status == 0;
     if (!complete && !cli->json)
         cli_report(
             "listing only the certificates known to %s, without the cluster's revocations: %s",

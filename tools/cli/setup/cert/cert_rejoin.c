@@ -46,8 +46,6 @@ static int reset_state(const char *dir, const json_t *response)
 {
     json_t *old = cert_read_json(dir, CERT_STATE_FILE), *former = json_object_get(old, "former");
     json_t *members = json_object_get(response, "members");
-    if (members == NULL) /* The join server of version 0.4.0 sends none. */
-        members = json_object_get(old, "members");
     for (size_t i = 0; i < json_array_size(members); i++)
         (void)json_object_del(former, cert_string(json_array_get(members, i), "client"));
     json_t *state =

@@ -119,18 +119,15 @@ void cert_client_deinit(struct cert_client *c)
 static void note_failure(struct cert_call *call, const struct client_reply *reply)
 {
     struct cert_client *c = call->owner;
-    /* A node that predates this request rejects it as unknown, or denies it to a mount. */
-    bool is_old = reply->status == -EINVAL || reply->status == -EACCES;
-    bool responded = is_old || reply->status == -EPERM;
+    bool responded =
+        reply->status == -EINVAL || reply->status == -EACCES || reply->status == -EPERM;
     if (reply->status == -ETIMEDOUT && !client_info(call->client).refused_by_all)
         json_set_bool(c->unreachable, call->address, true);
     if (!responded && c->code == EXIT_REFUSED)
         return; /* A refusal is the more useful message. */
     c->code = responded ? EXIT_REFUSED : EXIT_UNAVAILABLE;
     (void)snprintf(c->error, sizeof c->error, "%s: %s", call->address,
-                   is_old ? "the node does not support certificate renewal: upgrade all nodes"
-                   : reply->text[0] != '\0' ? reply->text
-                                            : strerror(-reply->status));
+                   reply->text[0] != '\0' ? reply->text : strerror(-reply->status));
 }
 
 static void on_reply(void *arg, const struct client_reply *reply);

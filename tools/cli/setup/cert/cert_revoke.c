@@ -48,10 +48,8 @@ static bool is_caller(const struct cert_inventory *v, const char *name)
     char uri[IDENTITY_URI_BYTES_MAX + 1];
     const struct identity *own = tls_context_identity(v->tls);
     char *id = xasprintf("%s %s", name, tls_context_key(v->tls));
-    /* Nodes before 0.6.0, which lack this field, revoke a key only under the given name. */
     bool shares_key =
-        json_object_get(v->positions, id) != NULL && !cert_inventory_has_member(v, own->node_id) &&
-        json_object_get(json_object_get(v->responses, cert_newest(v->responses)), "now_s") != NULL;
+        json_object_get(v->positions, id) != NULL && !cert_inventory_has_member(v, own->node_id);
     free(id);
     return shares_key || strcmp(identity_name(own, uri), name) == 0;
 }
@@ -66,8 +64,8 @@ static int revoke_other_keys(const struct cert_inventory *v, const char *name)
     return rv == 0 ? EXIT_DONE : cert_inventory_fail(v, rv, "revoke", name);
 }
 
-/* The nodes refuse a revoked key under every name but a member's.  A record for each name also
- * makes older nodes refuse it. */
+/* The nodes refuse a revoked key under every name but a member's.  Revoke and report
+ * those names too. */
 static int revoke_other_names(const struct cli *cli,
                               const struct cert_inventory *v,
                               const struct cert_entry *revoked)
@@ -250,7 +248,7 @@ char *cert_revoke_advice(struct cli *cli, uint64_t node_id)
     cert_inventory_init(&v, &own, cli->tls_dir);
     if (v.status == 0)
         text = advice_of(&v, node_id);
-    else if (v.status != -ENOTSUP && v.status != -EPERM)
+    else if (v.status != -EPERM)
         text = xasprintf("Cannot list the other identities of the removed host: %s.  Check "
                          "'holdfast cert list'.\n",
                          v.registry->error);

@@ -421,14 +421,10 @@ static int rotate(struct cli *cli, const struct cli_admin_options *opt, json_t *
     }
     AUTO(cert_inventory_deinit) struct cert_inventory v = {0};
     cert_inventory_init(&v, cli, HOST_NODE_TLS);
-    if (v.status != 0 && v.status != -ENOTSUP && !opt->force)
+    if (v.status != 0 && !opt->force)
         return cert_inventory_fail(&v, v.status, "rotate", "the CA");
     if (v.status != 0 && !cli->json)
-        cli_report("warning: %s: %s",
-                   v.status == -ENOTSUP ? "this rotation moves every certificate of the old CA, so "
-                                          "it cannot exclude a compromised host"
-                                        : "cannot check which certificates move",
-                   v.registry->error);
+        cli_report("warning: cannot check which certificates move: %s", v.registry->error);
     return take_step(cli, &v, authority, opt->force);
 }
 

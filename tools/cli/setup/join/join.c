@@ -549,8 +549,8 @@ static int request_names(struct join *j, bool has_joined, json_t *state, char **
     const char *crt = cert_string(response, "gateway"), *names = cert_string(response, "names");
     if (crt[0] == '\0' || names[0] == '\0')
         return cli_fail(EXIT_REFUSED,
-                        "cannot join through %s: an older version of 'holdfast cluster serve' runs "
-                        "there.  Restart it, and create a new join token",
+                        "cannot join through %s: its response has no gateway certificate.  Restart "
+                        "'holdfast cluster serve' there, and create a new join token",
                         j->inviter);
     bool is_same = has_joined && strcmp(names, cert_string(state, "names")) == 0;
     if (has_joined && !is_same)

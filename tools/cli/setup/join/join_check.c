@@ -295,7 +295,7 @@ static int check_identity(enum identity_kind kind, const char *name)
                         "cannot join: --name is not a valid host name.  Use at most %u letters, "
                         "digits, '.' and '-'",
                         IDENTITY_NAME_BYTES_MAX);
-    /* Earlier releases accept the option, and scripts rely on their output. */
+    /* Scripts pass the same options for every kind of host, so only a person is warned. */
     if (kind == IDENTITY_GATEWAY && name != NULL && isatty(STDERR_FILENO))
         cli_report("warning: --name has no effect on a gateway: give its names to 'holdfast "
                    "cluster invite gateway'");

@@ -113,7 +113,7 @@ static json_t *query_rows(void *arg, char **ret_message)
     struct identities *registry = identities_open(node->tls, node->clients, MEMBERS_MS);
     json_t *rows;
     int rv = identities_list(registry, NULL, &rows);
-    if (rv < 0 && rv != -ENOTSUP)
+    if (rv < 0)
         *ret_message = fail_registry(registry);
     /* Users are not hosts, and the "node" of their records is a serial, not a node's id. */
     for (size_t i = json_array_size(rows); i-- > 0;)

@@ -84,9 +84,8 @@ static int revoke_own_key(const struct leaving_role *role)
     int rv = identities_leave(registry), code = EXIT_DONE;
     /* The revocation closes the connection, possibly before the response arrives. */
     if (rv < 0 && !join_is_barred(role->identity.kind, NULL))
-        code = cli_fail(rv == -EPERM || rv == -ENOTSUP ? EXIT_REFUSED : EXIT_UNAVAILABLE,
-                        "cannot " PURPOSE
-                        ": %s.  Retry when all nodes run 0.6.0 or later and have a quorum",
+        code = cli_fail(rv == -EPERM ? EXIT_REFUSED : EXIT_UNAVAILABLE,
+                        "cannot " PURPOSE ": %s.  Retry when the nodes have a quorum",
                         registry->error);
     identities_close(registry);
     return code;

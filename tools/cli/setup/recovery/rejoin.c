@@ -180,7 +180,7 @@ static void record_node(struct cli *cli, const struct host_node *node, const cha
     for (unsigned i = 0; i < sizeof dirs / sizeof dirs[0] && is_pending; i++) {
         struct identities *registry = identities_open(dirs[i], address, cli->timeout_ms);
         int rv = identities_record(registry, "join", pem, node->id);
-        is_pending = rv < 0 && rv != -ENOTSUP;
+        is_pending = rv < 0;
         identities_close(registry);
     }
     if (is_pending)
