@@ -11,8 +11,7 @@
  *     ~am9icy8xMDAl   '~' and base64url, for names that contain '%' and a few others
  *
  * The first form, sent unescaped, decodes to "jobs/a b", which has no '%' and no leading '~', so
- * decoding is unambiguous.  Holdfast 0.1.0 also uses the first form, so clients can paginate across
- * gateways of different versions. */
+ * decoding is unambiguous. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CODEC_QUERY_STRING_H
 #define HOLDFAST_TOOLS_GATEWAY_CODEC_QUERY_STRING_H
 

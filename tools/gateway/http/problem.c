@@ -109,6 +109,10 @@ void problem_respond_errno(struct http_request *request, int status)
                         "the cluster denied this gateway's request: check the nodes' policy");
         break;
     case -EMSGSIZE:
+        problem_respond(request, &PROBLEM_BAD_REQUEST,
+                        "the request is too large for the cluster: use fewer or shorter lock "
+                        "names, with at most 63488 bytes in total");
+        break;
     case -EINVAL:
         problem_respond(request, &PROBLEM_BAD_REQUEST,
                         "the cluster rejected the request as malformed");
