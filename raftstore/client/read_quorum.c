@@ -287,12 +287,11 @@ static void on_late(struct boot_timer *t)
 
 /* ---- Input ---- */
 
-void read_quorum_on_hello(struct client_peer *p, const Hf__NodeHello *hello)
+void read_quorum_on_hello(struct client_peer *p)
 {
     /* A mount's proxy would check permissions against unconfirmed state. */
     bool proxied = p->address.is_unix || (p->client->has_relay && !p->direct);
-    p->probe = (struct read_probe){.supported = hello->reports_term && !proxied &&
-                                                p != &p->client->route.forwarded};
+    p->probe = (struct read_probe){.supported = !proxied && p != &p->client->route.forwarded};
 }
 
 void read_quorum_on_pong(struct client_peer *p, const Hf__NodeFrame *frame)

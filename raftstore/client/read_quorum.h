@@ -74,7 +74,7 @@ bool read_quorum_accepts(const struct client *c,
                          const struct read_attempt *attempt,
                          const Hf__NodeFrame *frame);
 
-void read_quorum_on_hello(struct client_peer *p, const Hf__NodeHello *hello);
+void read_quorum_on_hello(struct client_peer *p);
 void read_quorum_on_pong(struct client_peer *p, const Hf__NodeFrame *frame);
 
 /* Pass a frame other than a pong to client_on_frame(), now or after a pending confirmation. */

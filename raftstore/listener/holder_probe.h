@@ -26,9 +26,8 @@
  * next probe, because a response says nothing about later closes.
  *
  * If the holder is disconnected or does not respond within HOLDER_PROBE_MS, the try-lock is
- * submitted anyway. Clients at feature level 0 (wire/level.h) do not support probes and are not
- * probed. Other kinds of hold need no probe, because their release returns only after it is
- * committed.
+ * submitted anyway. Other kinds of hold need no probe, because their release returns only after
+ * it is committed.
  *
  * Loop thread only. */
 #ifndef HOLDFAST_LISTENER_HOLDER_PROBE_H

@@ -11,10 +11,9 @@
 /* A report counts in this many periods, unless a newer one replaces it. */
 #define REPORT_PERIODS 3u
 
-/* Return the host whose users a client may name, which is the host that its sessions get; empty if
- * it may name none.  @claimed: the host in its hello. */
-static struct bytes host_of(const struct access *a, struct bytes claimed)
+struct bytes conn_host(struct conn *c, struct bytes claimed)
 {
+    const struct access *a = conn_access(c);
     const struct bytes none = bytes_of(NULL, 0);
     if (a->rights != NULL && !policy_rights_any(a->rights->rules))
         return none;
@@ -53,7 +52,7 @@ static bool accept_name(struct conn *c, struct bytes user, struct user_label *re
     if (colon == NULL)
         return false;
     size_t n_host = (size_t)(colon - (const char *)user.data);
-    struct bytes host = host_of(a, bytes_of(user.data, n_host));
+    struct bytes host = conn_host(c, bytes_of(user.data, n_host));
     user_label_set(ret, host, bytes_of(colon, user.size - n_host));
     return host.size > 0;
 }

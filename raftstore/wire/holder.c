@@ -14,7 +14,7 @@ static bool is_http(uint32_t kind, ProtobufCBinaryData owner, bool has_process)
 struct wire_origin wire_hold_origin(const Hf__Hold *h)
 {
     struct bytes host = pack_bytes(h->host.len > 0 ? h->host : h->origin_host);
-    /* Older nodes forget the host with the session, but a mount's owners start with "HOST/". */
+    /* A lease from below feature level 7 has no origin, but a mount's owners start with "HOST/". */
     if (host.size == 0 && h->kind != LOCK_KIND_API && h->owner.len > 0) {
         const uint8_t *slash = memchr(h->owner.data, '/', h->owner.len);
         host = bytes_of(h->owner.data, slash != NULL ? (size_t)(slash - h->owner.data) : 0);
@@ -86,6 +86,6 @@ const char *wire_blocker_name(Hf__Blocker__Cause cause)
 const char *wire_history_error(const Hf__QueryReply *reply)
 {
     if (reply->history == NULL)
-        return "the node keeps no history; upgrade all nodes to Holdfast 0.6.0 or later";
+        return "the node's response has no history; check its log";
     return reply->history->error[0] != '\0' ? reply->history->error : NULL;
 }

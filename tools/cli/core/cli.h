@@ -64,6 +64,7 @@ struct cli {
     char *socket;
     /* Owned: secret that a client must present to the mount's proxy socket. */
     char *socket_key;
+    char *mount_version; /* Of the mount that has this socket; NULL if unknown. */
     /* Owned: path of a proxy socket that the mount advertises but this process cannot see, as in a
      * container.  Used only in error messages. */
     char *hidden_socket;
@@ -444,7 +445,7 @@ bool holder_chose_owner(const struct holder *h);
 void holder_describe(struct buf *out, const struct holder *h);
 
 /* Append what blocks a waiter for `wanted`, such as "db/migrate, held by HOLDER".  The text is not
- * escaped.  @b: NULL, from an older node, appends nothing. */
+ * escaped.  @b: NULL appends nothing. */
 void blocker_describe(struct buf *out, const Hf__Blocker *b, struct bytes wanted);
 
 /* Add the host as a cell of one word: "web1", or "via:gw1" for an HTTP client. */

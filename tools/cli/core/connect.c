@@ -14,6 +14,7 @@
 
 #define CLOSE_GRACE_MS   1000
 #define XATTR_CLUSTER    "user.holdfast.cluster"
+#define XATTR_VERSION    "user.holdfast.mount"
 #define XATTR_PATH       "user.holdfast.path"
 #define XATTR_SOCKET     "user.holdfast.socket"
 #define XATTR_SOCKET_KEY "user.holdfast.socket_key"
@@ -43,8 +44,7 @@ char *cli_cluster_of(const char *directory)
 
 char *cli_name_below(const char *directory, const char *rest, size_t *ret_above)
 {
-    /* The attribute holds the directory's path within the mount.  Without it, assume the mount's
-     * root, which is all that older mounts support. */
+    /* The attribute holds the directory's path within the mount, which is empty at its root. */
     char *above = read_xattr(directory, XATTR_PATH);
     if (above == NULL && errno == ETIMEDOUT)
         return NULL;
@@ -60,7 +60,8 @@ static void forget_socket(struct cli *cli)
 {
     free(cli->socket);
     free(cli->socket_key);
-    cli->socket = cli->socket_key = NULL;
+    free(cli->mount_version);
+    cli->socket = cli->socket_key = cli->mount_version = NULL;
 }
 
 void cli_use_mount(struct cli *cli, const char *directory)
@@ -70,8 +71,10 @@ void cli_use_mount(struct cli *cli, const char *directory)
         return;
     cli->socket = read_xattr(directory, XATTR_SOCKET);
     cli->socket_key = read_xattr(directory, XATTR_SOCKET_KEY);
-    if (cli->socket != NULL && cli->socket_key != NULL && access(cli->socket, W_OK) == 0)
+    if (cli->socket != NULL && cli->socket_key != NULL && access(cli->socket, W_OK) == 0) {
+        cli->mount_version = read_xattr(directory, XATTR_VERSION);
         return;
+    }
     if (cli->socket != NULL && errno == ENOENT && cli->hidden_socket == NULL)
         cli->hidden_socket = xstrdup(cli->socket);
     forget_socket(cli);
@@ -137,6 +140,7 @@ struct client_config cli_client_config(struct cli *cli)
     struct client_config config = {.loop = &cli->loop, .tls = cli->tls};
     config.relay = cli->socket;
     config.relay_key = cli->socket_key;
+    config.relay_version = cli->mount_version;
     config.connect_timeout_ms = cli->socket != NULL ? PROXY_MS : 0;
     return config;
 }

@@ -43,7 +43,7 @@ int cli_refuse_wait_directory(const char *argument, const char *directory, const
     struct stat st;
     if (!lock_name_has_wait(rest))
         return EXIT_DONE;
-    /* On an older mount, or with the option nowaitdirs, such names are ordinary. */
+    /* With the option nowaitdirs, such names are ordinary. */
     AUTO_FREE char *probe = xasprintf("%s/" LOCK_WAIT_PREFIX "0", directory);
     if (lstat(probe, &st) < 0 ? errno == ENOENT : st.st_mode != (S_IFDIR | 0111))
         return EXIT_DONE;

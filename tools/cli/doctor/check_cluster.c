@@ -77,11 +77,11 @@ static char *remedy_for_address(const struct doctor *d, const char *address, boo
 }
 
 /* Return true if `from` has no connection to the Raft port of `to`, although both have run for long
- * enough.  Old versions do not report their connections. */
+ * enough. */
 static bool cannot_reach(const struct node_report *from, const struct node_report *to)
 {
     const Hf__Member *m = health_member(from, to->id);
-    return m != NULL && !m->level_known && from->status->level_newest > 0 && to->status != NULL &&
+    return m != NULL && !m->level_known && to->status != NULL &&
            from->status->uptime_ms >= SETTLED_MS && to->status->uptime_ms >= SETTLED_MS;
 }
 
@@ -128,7 +128,9 @@ static char *remedy_of(const char *word, const char *host)
         {"disk", "free up disk space on %s"},
         {"forwarded", "open that port of %s to all clients, in its firewall and on the route"},
         {"versions", "install the newest version on all nodes, one at a time"},
-        {"gateway", "install the nodes' version on the gateway's host, and restart the gateway"},
+        {"outdated",
+         "upgrade no further node until that program is upgraded or stopped; the finding "
+         "stays for two minutes after the last refusal"},
         {"policy", "compare the file that 'policy' names in " HOST_NODE_CONF " on each node"},
     };
     for (unsigned i = 0; i < sizeof remedies / sizeof remedies[0]; i++) {
@@ -289,14 +291,8 @@ static void check_views(struct doctor *d, const struct nodes_report *s)
  * clock between the local times `begin_ms` and `end_ms`. */
 static int64_t ahead_ms(const Hf__Status *status, int64_t begin_ms, int64_t end_ms)
 {
-    int64_t clock_ms = 0;
-    for (size_t i = 0; i < status->n_metrics; i++)
-        if (strcmp(status->metrics[i]->name, "wall_clock_ms") == 0)
-            clock_ms = (int64_t)status->metrics[i]->value;
-    return clock_ms == 0         ? 0 /* Older nodes do not report their clock. */
-           : clock_ms < begin_ms ? clock_ms - begin_ms
-           : clock_ms > end_ms   ? clock_ms - end_ms
-                                 : 0;
+    int64_t clock_ms = (int64_t)health_metric(status, "wall_clock_ms");
+    return clock_ms < begin_ms ? clock_ms - begin_ms : clock_ms > end_ms ? clock_ms - end_ms : 0;
 }
 
 static void

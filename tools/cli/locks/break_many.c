@@ -48,7 +48,7 @@ static bool owner_starts_with(const Hf__Hold *h, struct bytes prefix, uint8_t se
            bytes_equal(bytes_of(h->owner.data, prefix.size), prefix);
 }
 
-/* Infer the user from a response of an older node, which does not report it. */
+/* Infer the user of a hold that began below feature level 5, and therefore has none recorded. */
 static enum match match_inferred_user(const Hf__Hold *h, const char *user)
 {
     struct wire_origin origin = wire_hold_origin(h);

@@ -5,8 +5,7 @@
 #include <stdint.h>
 
 struct mount_jobs {
-    char lost
-        [16]; /* A signal name, "freeze" or "none"; empty if the mount is too old to report it. */
+    char lost[16]; /* A signal name, "freeze" or "none"; empty if the status lacks it. */
     uint64_t ttl_ms, grace_ms; /* Of the running session, or else as configured. */
     uint64_t configured_ttl_ms, configured_grace_ms;
 };

@@ -44,8 +44,7 @@ static json_t *node_json(const struct node_report *node)
     json_set(o, "version", text_json(bytes_str(s->version)));
     json_set_string(o, "digest", digest);
     (void)snprintf(digest, sizeof digest, "%016" PRIx64, s->policy_digest);
-    if (s->reports_policy)
-        json_set_string(o, "policy", s->policy_digest != 0 ? digest : "none");
+    json_set_string(o, "policy", s->policy_digest != 0 ? digest : "none");
     json_set_bool(o, "level_held", s->level_held);
     const struct {
         const char *key;
@@ -172,8 +171,7 @@ static void print_mount(const struct cli *cli)
 
 /* ---- The cluster ----------------------------------------------------------------------------- */
 
-/* Return a JSON array with one object per quota; empty for a cluster below feature level 5, which
- * introduced quotas. */
+/* Return a JSON array with one object per quota. */
 static json_t *status_quotas_json(const Hf__Counts *counts)
 {
     json_t *all = json_array();
@@ -371,7 +369,7 @@ static void print_warnings(const json_t *problems)
         const char *type = json_string_value(json_object_get(p, "problem"));
         if (strcmp(type, "certificate") == 0 || strcmp(type, "ca") == 0 ||
             strcmp(type, "crl") == 0 || strcmp(type, "forwarded") == 0 ||
-            strcmp(type, "quota") == 0 || strcmp(type, "gateway") == 0 ||
+            strcmp(type, "quota") == 0 || strcmp(type, "outdated") == 0 ||
             strcmp(type, "policy") == 0)
             print_wrapped("warning: %s", json_string_value(json_object_get(p, "text")));
     }
