@@ -24,6 +24,9 @@
 #
 # `--limit HOST` adds or reinstalls one host. The nodes are examined even if they are outside the limit.
 #
+# The playbook stops if a node has refused a program older than 1.0.0 (docs/operations/upgrade.md), because restarting
+# further nodes could cost that program its locks.
+#
 # Tasks that see a join token or a password have no_log. The rescue task shows only their error messages.
 - name: Find or create the cluster
   hosts: holdfast_nodes:holdfast_mounts:holdfast_gateways
@@ -70,6 +73,20 @@
         quiet: true
       run_once: true
       when: members | length == 0
+
+    # Only an upgraded host's CLI reports these programs, so every member is checked.
+    - name: Stop if a node has refused a program older than 1.0.0
+      <<: &outdated
+        ansible.builtin.command: holdfast --tls /etc/holdfast/tls status --check --json
+        register: health
+        failed_when: >-
+          ((health.stdout or '{}') | from_json).problems | default([])
+          | selectattr('problem', 'eq', 'outdated') | list | length > 0
+        check_mode: false
+        changed_when: false
+      delegate_to: "{{ item }}"
+      loop: "{{ members }}"
+      run_once: true
 
     - name: Choose the node that issues the join tokens
       ansible.builtin.set_fact:
@@ -251,6 +268,18 @@
         - name: Restart the service
           ansible.builtin.command: systemctl restart {{ service }}
           changed_when: true
+
+    # A restart starts the installed version, which can be an upgrade. Clients reconnect to the node within 30 s.
+    - name: Wait for the clients if the nodes' versions differ
+      ansible.builtin.shell: |
+        timeout 30 sh -c 'while holdfast status --json | grep -q \"away\"; do sleep 1; done'
+        [ "$(holdfast status --json | grep -o '"version": *"[0-9]*' | sort -u | wc -l)" -lt 2 ] || sleep 30
+      when: differences is changed and not ansible_check_mode
+      changed_when: false
+
+    - name: Stop if this node has refused a program older than 1.0.0
+      <<: *outdated
+      when: differences is changed and not ansible_check_mode
 
 - name: Join the mounts
   hosts: holdfast_mounts

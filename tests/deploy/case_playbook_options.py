@@ -1,11 +1,14 @@
 #!/usr/bin/python3
-"""The playbook installs a policy and enables metrics idempotently, and restarts no node that the quorum needs."""
+"""The playbook installs a policy and enables metrics idempotently, and restarts no node that the quorum needs.
+
+It stops if a node has refused a program older than 1.0.0."""
 # seconds: 150
 # sanitized: no
 import json
 import re
 import shutil
 
+import outdated
 from cluster import Missing, check, equal, run_case, wait_for
 from machines import Machines
 from playbook_control import EXAMPLES, PLAY, set_up_control
@@ -92,6 +95,18 @@ def changed_address_replaces_the_old_one(op):
         op.type("control", f"curl -s a:{port}/healthz", 7)  # The connection is refused.
 
 
+def outdated_program_stops_the_playbook(op):
+    pids = node_pids(op)
+    hello = "".join(f"\\{byte:03o}" for byte in outdated.hello("mount.holdfast/0.9.0", "web7"))
+    op.machines["a"].write("/root/old-mount", f"""cd /etc/holdfast/tls-root
+        printf '{hello}' | openssl s_client -quiet -alpn holdfast/1 -cert tls.crt -key tls.key -connect b:7100 |
+            tr -cd '[:print:]'""")
+    check("too old" in op.type("a", "sh /root/old-mount"), "the node does not refuse the hello")
+    output, _ = play(op, "-e holdfast_metrics_address=0.0.0.0", 2)
+    check("web7" in output, "the playbook does not name the host")
+    equal(node_pids(op), pids, "the nodes' processes")
+
+
 def main(t):
     if not shutil.which("ansible-playbook"):
         raise Missing("ansible-core", "deploy")
@@ -102,6 +117,7 @@ def main(t):
         changed_policy_is_reloaded_without_a_restart(op)
         unsafe_changes_are_refused(op)
         changed_address_replaces_the_old_one(op)
+        outdated_program_stops_the_playbook(op)
 
 
 if __name__ == "__main__":
