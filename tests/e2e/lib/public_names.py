@@ -22,11 +22,11 @@ def compare(path, names):
     recorded, problems = read(path), []
     if recorded - names:
         problems.append(f"{path} has names that the product has lost:{indented(recorded - names)}\n"
-                        "Restore them, for example as aliases: docs/compatibility.md promises that every 1.x keeps "
+                        "Restore them, for example as aliases: docs/compatibility.md promises that every 2.x keeps "
                         "them.  Delete a line by hand only if no release has had that name.")
     if names - recorded:
         problems.append(f"{path} lacks names that the product has:{indented(names - recorded)}\n"
-                        f"If every later 1.x is to keep them, record them with `{RECORD_COMMAND}`.  "
+                        f"If every later 2.x is to keep them, record them with `{RECORD_COMMAND}`.  "
                         "Otherwise make them private.")
     if problems:
         raise Failed("\n".join(problems))

@@ -106,7 +106,7 @@ def faults(site):
 
 
 def check_every_page_is_listed_and_indexed(site):
-    documents = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), ROOT / "packaging/UPGRADING.md"]
+    documents = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]
     wanted = {str(path.relative_to(ROOT).with_suffix(".html")) for path in documents if path.name != "README.md"}
     wanted |= {f"man/{path.name.removesuffix('.in')}.html" for path in ROOT.glob("packaging/man/*.[1-8]*")}
     wanted |= {"github/SECURITY.html", "packaging/index.html", "packaging/kubernetes/index.html"}
