@@ -15,11 +15,6 @@
 
 #include "raftstore/lock/table.h"
 
-static inline bool table_has_identity(const struct lock_table *t)
-{
-    return t->level >= LOCK_LEVEL_IDENTITY;
-}
-
 /* Return true if the command names its target by file and directory ids. Older mounts, gateways and
  * the CLI use the path alone. */
 static inline bool command_has_identity(const struct lock_command *c)

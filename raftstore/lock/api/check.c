@@ -13,7 +13,7 @@ static const char *check_around(const struct path_node *n, const struct hold *h)
 {
     struct around above = {.above = node_covering(n)};
     struct claim c = hold_claim(h);
-    bool is_exempt = hold_is_provisional(h) && table_is_fair(node_table(n));
+    bool is_exempt = hold_is_provisional(h) && !old_empty_lease_blocks_tree(node_table(n));
     if (!is_exempt && around_holds_conflict(&above, &c))
         return "corrupt lock table: a tree lock and a lock below its directory have conflicting "
                "holders";
@@ -33,7 +33,7 @@ static const char *check_hold(struct tally *y, const struct path_node *n, const 
     if (h->follows ? node_file_id(n) == 0 : node_is_removed(n))
         return "corrupt lock table: a hold on a file is stored at a path without a file, or a hold "
                "on a path is stored at an unlinked file";
-    if (h->pinned && (h->ttl_ms == 0 || t->level < LOCK_LEVEL_PINS))
+    if (h->pinned && (h->ttl_ms == 0 || old_ignores_pins(t)))
         return "corrupt lock table: a pinned hold is not a lease, or the feature level has no pins";
     if (h->token == 0 || h->token >= t->next_token)
         return "corrupt lock table: a hold's token was never issued";
@@ -155,7 +155,7 @@ static const char *check_contention(struct tally *y, const struct path_node *n)
         return "corrupt lock table: a lock changed, but its waiters were not rechecked";
     if (c->delay_until_ns != 0) {
         y->n_delays++;
-        if (c->delay_until_ns <= y->t->stamp_ns && !table_is_fair(y->t))
+        if (c->delay_until_ns <= y->t->stamp_ns && old_expiries_are_unlimited(y->t))
             return "corrupt lock table: an expired lock-delay was not removed";
     }
     if (c->n_holds < 2 && c->n_links == 0 && c->delay_until_ns == 0 && c->name == NULL)
@@ -351,7 +351,7 @@ static const char *check(const struct lock_table *t, bool thorough)
                "sessions is wrong";
     /* From LOCK_LEVEL_FAIRNESS on, a log entry may leave expired deadlines for later entries.
      * Snapshots do not record whether it did, so this check applies only to older levels. */
-    if (!table_is_fair(t) && lock_next_deadline_ns(t) <= t->stamp_ns)
+    if (old_expiries_are_unlimited(t) && lock_next_deadline_ns(t) <= t->stamp_ns)
         return "corrupt lock table: an expired deadline was not processed";
     if (thorough && !t->mute && digest_sum(t) != t->digest)
         return "corrupt lock table: the stored checksum differs from the one recomputed from the "

@@ -33,13 +33,13 @@ static int in_meta(struct lock_table *t, const struct lock_row *row)
     t->next_queue_number = row->meta.next_queue_number;
     t->limits = row->meta.limits;
     t->level = (uint32_t)row->meta.level;
-    if (table_is_fair(t)) {
+    if (!old_limits_are_fixed(t)) {
         t->review_ns = row->meta.review_ns;
     } else { /* Older snapshots do not store these limits. */
         t->limits.files_max = LOCK_FILES_MAX;
         t->limits.file_bytes_max = LOCK_FILES_BYTES_MAX;
     }
-    if (t->level < LOCK_LEVEL_SESSION_QUOTA)
+    if (old_has_no_session_quota(t))
         t->limits.user_sessions_max = lock_limits_default().user_sessions_max;
     t->import_digest = row->meta.digest;
     return 0;
@@ -48,7 +48,7 @@ static int in_meta(struct lock_table *t, const struct lock_row *row)
 /* Charge the objects of the next row to this user.  Return: false if the name is invalid. */
 static bool set_payer(struct lock_table *t, struct bytes user)
 {
-    if (user.size > (table_is_fair(t) ? LOCK_USER_BYTES_MAX : 0))
+    if (user.size > (old_charges_no_user(t) ? 0 : LOCK_USER_BYTES_MAX))
         return false;
     t->payer = account_need(t, user);
     return true;
@@ -59,7 +59,7 @@ static int in_directory(struct lock_table *t, const struct lock_row *row)
     struct path_node *n = t->root;
     bool is_root = row->directory.path.size == 0;
     uint64_t next_id = t->next_directory_id, id = row->directory.directory_id;
-    bool of_lease = table_has_identity(t) && (id & LOCK_LEASE_DIRECTORY) != 0;
+    bool of_lease = !old_directory_id_is_next(t) && (id & LOCK_LEASE_DIRECTORY) != 0;
     if (!set_payer(t, row->directory.user) ||
         (is_root ? t->payer != NULL : directory_find(t, id) != NULL))
         return -EINVAL;
@@ -113,14 +113,13 @@ static int in_session(struct lock_table *t, const struct lock_row *row)
     };
     if (like.id == 0 || session_count(like.id) >= t->next_session_id ||
         session_find(t, like.id) != NULL || !ttl_valid(like.ttl_ms) ||
-        (like.broken_index != 0 && t->level < LOCK_LEVEL_PRECONDITIONS) ||
+        (like.broken_index != 0 && old_forgets_breaks(t)) ||
         like.deadline_ns == LOCK_DEADLINE_NEVER || row->session.host.size > LOCK_HOST_BYTES_MAX)
         return -EINVAL;
-    if (!set_payer(t, row->session.user) ||
-        (t->payer != NULL && t->level < LOCK_LEVEL_SESSION_QUOTA))
+    if (!set_payer(t, row->session.user) || (t->payer != NULL && old_has_no_session_quota(t)))
         return -EINVAL;
     if (session_is_wait_lease(&like) &&
-        (t->level < LOCK_LEVEL_LIVENESS || like.lapsed || !owner_valid(like.wait_id) ||
+        (old_rejects_wait_leases(t) || like.lapsed || !owner_valid(like.wait_id) ||
          like.ack_seq >= t->next_queue_number || wait_lease_find(t, like.wait_id) != NULL))
         return -EINVAL;
     like.account = t->payer;
@@ -233,12 +232,12 @@ static bool waiter_row_valid(const struct lock_table *t, const struct lock_row *
     const struct waiter *last = TAILQ_LAST(&t->waiters, waiter_list);
     bool front = (row->waiter.flags & WAITER_F_FRONT) != 0;
     uint32_t flags = WAITER_F_FRONT | WAITER_F_KNOWN;
-    flags |= t->level >= LOCK_LEVEL_TREES ? WAITER_F_INSIDE : 0;
-    flags |= table_has_identity(t) && row->waiter.n_paths == 1 ? WAITER_F_OF_FILE : 0;
-    flags |= table_is_fair(t) ? WAITER_F_ANY | WAITER_F_YIELDS : 0;
-    flags |= t->level >= LOCK_LEVEL_LIVENESS ? WAITER_F_CONFIRM : 0;
+    flags |= old_rejects_tree_locks(t) ? 0 : WAITER_F_INSIDE;
+    flags |= !old_rejects_ids(t) && row->waiter.n_paths == 1 ? WAITER_F_OF_FILE : 0;
+    flags |= old_never_yields(t) ? 0 : WAITER_F_ANY | WAITER_F_YIELDS;
+    flags |= old_ignores_confirm(t) ? 0 : WAITER_F_CONFIRM;
     bool is_pool = (row->waiter.flags & WAITER_F_ANY) != 0;
-    if (t->level >= LOCK_LEVEL_LEASE_SETS && !is_pool && row->waiter.n_paths > 1 &&
+    if (!old_ignores_lease_sets(t) && !is_pool && row->waiter.n_paths > 1 &&
         row->waiter.ttl_ms != 0 && !kind_is_posix(row->waiter.kind))
         flags |= WAITER_F_LEASE_SET;
     if (!pool_count_valid(t, row->waiter.count, is_pool ? row->waiter.n_paths : 0))

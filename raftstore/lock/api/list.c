@@ -25,7 +25,7 @@ static bool visit_entry(struct walk *w, const struct path_node *n, size_t size)
 static const struct path_node *
 visible_from(const struct path_node *d, struct bytes name, bool after)
 {
-    bool skips = d->directory->n_ghosts > 0 && table_hides_lapsed(node_table(d));
+    bool skips = d->directory->n_ghosts > 0 && !old_shows_lapsed_holds(node_table(d));
     return skips ? entry_tree_live_from(d, name, after) : entry_tree_from(d, name, after);
 }
 

@@ -128,8 +128,8 @@ static void acquire_on_open(const struct op *open)
 
 static enum lock_code open_session(struct op *o)
 {
-    bool acquires = o->t->level >= LOCK_LEVEL_SHORT_SESSIONS && o->c->n_paths > 0 &&
-                    o->c->count == 0 && o->c->session_number == o->t->next_session_id;
+    bool acquires = !old_open_never_acquires(o->t) && o->c->n_paths > 0 && o->c->count == 0 &&
+                    o->c->session_number == o->t->next_session_id;
     enum lock_code code = op_session_open(o);
     if (code == LOCK_OK && acquires)
         acquire_on_open(o);
@@ -403,7 +403,7 @@ static void run_once(struct op *o, enum lock_code resolved)
 static void show_granted_path(struct op *o)
 {
     const struct lock_command *c = o->unresolved;
-    bool may_be_name = (c->flags & LOCK_F_OR_NAME) != 0 && o->t->level >= LOCK_LEVEL_LIVENESS;
+    bool may_be_name = (c->flags & LOCK_F_OR_NAME) != 0 && !old_omits_granted_path(o->t);
     if ((c->op != LOCK_OP_ACQUIRE && c->op != LOCK_OP_LINK) || !command_has_identity(c) ||
         o->r->code != LOCK_OK || (o->r->ttl_ms == 0 && !may_be_name) || c->n_paths == 0)
         return;
@@ -429,7 +429,7 @@ static void dispatch(struct op *o, enum lock_code resolved)
     o->s = session_find(o->t, c->session_id);
     if (o->s == NULL || session_is_wait_lease(o->s))
         o->r->code = LOCK_NO_SESSION;
-    else if (c->op == LOCK_OP_WAIT && o->t->level >= LOCK_LEVEL_LIVENESS)
+    else if (c->op == LOCK_OP_WAIT && !old_rejects_wait_leases(o->t))
         o->r->code = op_wait(o);
     else if (c->op == LOCK_OP_SESSION_KEEPALIVE)
         o->r->code = op_session_keepalive(o);
@@ -468,7 +468,7 @@ void lock_step(struct lock_table *t,
     if (result.code == LOCK_LIMIT)
         result.exceeded = t->exceeded;
     accounts_sweep(t);
-    assert(table_is_fair(t) || lock_next_deadline_ns(t) > t->stamp_ns);
+    assert(!old_expiries_are_unlimited(t) || lock_next_deadline_ns(t) > t->stamp_ns);
     *ret_effects =
         (struct lock_effects){result, t->effects, t->n_effects, t->hold_records, t->n_hold_records};
 }

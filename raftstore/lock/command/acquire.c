@@ -134,7 +134,7 @@ priority_flags(const struct op *o, const struct acquisition *r, const struct pla
      * in that tree. From feature level LOCK_LEVEL_FAIRNESS on, use this heuristic only if the
      * request cannot wait, because a waiting request eventually overtakes blocked waiters anyway
      * (overtake.c). */
-    bool may_guess = o->c->wait_ms == 0 || !table_is_fair(t);
+    bool may_guess = o->c->wait_ms == 0 || old_holder_overtakes_tree(t);
     uint32_t flags = 0;
     for (unsigned i = 0; i < r->n_paths; i++) {
         const struct path_node *n = places[i].node;
@@ -226,8 +226,7 @@ queue_up(struct op *o, struct acquisition *r, uint64_t convert_token, const stru
         r->session = wait_lease_for_waiter(o);
         r->seq = o->c->ticket;
     }
-    if (t->level >= LOCK_LEVEL_LIVENESS &&
-        (r->session != o->s || (o->c->flags & LOCK_F_CONFIRM) != 0))
+    if (!old_ignores_confirm(t) && (r->session != o->s || (o->c->flags & LOCK_F_CONFIRM) != 0))
         r->flags |= WAITER_F_CONFIRM;
     if (r->session == NULL || t->n_waiters >= t->limits.waiters_max ||
         !room_for_holds(t, r->account, r->session, request_need(r->kind, r->n_paths)) ||
@@ -329,7 +328,7 @@ static enum lock_code enqueue_or_overtake(struct op *o,
                                           struct path_node **nodes)
 {
     enum lock_code code = queue_up(o, r, 0, places);
-    if (table_is_fair(o->t))
+    if (!old_queues_deadlock(o->t))
         return code;
     if (code == LOCK_DEADLOCK && (r->flags & WAITER_F_INSIDE) == 0 && any_tree_awaited(r, places)) {
         r->flags |= WAITER_F_KNOWN | WAITER_F_INSIDE;
@@ -367,7 +366,8 @@ static enum lock_code lock_made_file(struct op *o,
         return LOCK_CONFLICT; /* The lease's owner holds a related tree lock or covered lock. */
     }
     if (!room_for_holds(o->t, r->account, o->s, request_need(r->kind, 1)) ||
-        (table_has_identity(o->t) && hold_twin(lease) != 0 && !lease_file_has_room(o->t, lease)))
+        (!old_linked_lease_stays(o->t) && hold_twin(lease) != 0 &&
+         !lease_file_has_room(o->t, lease)))
         return LOCK_LIMIT;
     const struct file_name *left = hold_leave(o->t, lease);
     if (left != NULL)
@@ -482,7 +482,7 @@ static enum lock_code acquire(struct op *o)
 {
     struct place places[LOCK_POOL_MAX];
     struct path_node *nodes[LOCK_POOL_MAX];
-    bool reinstates = (o->c->flags & LOCK_F_PIN) != 0 && o->t->level >= LOCK_LEVEL_PINS;
+    bool reinstates = (o->c->flags & LOCK_F_PIN) != 0 && !old_ignores_pins(o->t);
     if (!acquire_valid(o->t, o->c) || (reinstates && !reinstatement_valid(o->c)))
         return LOCK_INVALID;
     if (lapsed_evict(o->t, o->c))
@@ -492,7 +492,7 @@ static enum lock_code acquire(struct op *o)
     if (code == LOCK_OK && !reinstates && target_exists(&r, nodes))
         return LOCK_EXISTS;
     if (code == LOCK_OK && evict_all(o, &r, places)) {
-        if (table_has_identity(o->t))
+        if (!old_rejects_ids(o->t))
             return resolve_and_acquire(o);
         code = find_places(o, places, nodes);
     }

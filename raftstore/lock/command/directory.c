@@ -76,7 +76,7 @@ enum lock_code op_mkdir(struct op *o)
     else
         return code;
     take_attributes(o, n);
-    if (o->t->level >= LOCK_LEVEL_PRECONDITIONS && command_has_identity(c))
+    if (!old_mkdir_returns_no_id(o->t) && command_has_identity(c))
         o->r->file_id = n->directory->id;
     return LOCK_OK;
 }
@@ -150,7 +150,7 @@ enum lock_code op_setattr(struct op *o)
     d->gid = c->gid == UINT32_MAX ? d->gid : c->gid;
     d->perm = c->perm == UINT32_MAX ? d->perm : c->perm;
     /* The remains of a mkdir lease must still disappear, because they block the next lease. */
-    if (t->level >= LOCK_LEVEL_PERMISSIONS && (c->uid & c->gid & c->perm) != UINT32_MAX &&
+    if (!old_directory_stays_implicit(t) && (c->uid & c->gid & c->perm) != UINT32_MAX &&
         !d->abandoned)
         d->implicit = false;
     digest_directory(t, n, true);

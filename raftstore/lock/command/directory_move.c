@@ -30,7 +30,7 @@ static bool look_at_lock(void *arg, const struct path_node *n)
                    (n->contention->n_links > 0 || n->contention->delay_until_ns != 0));
     for (const struct hold *h = n->holds; h != NULL && !s->is_busy; h = h->next) {
         struct session *session = hold_session(h);
-        if (session == NULL && h->kind == LOCK_KIND_API && table_has_identity(t))
+        if (session == NULL && h->kind == LOCK_KIND_API && !old_api_lease_moves(t))
             s->is_busy = true; /* The holder finds this lock only by its path. */
         else if (session == NULL)
             s->n_leases++;
@@ -40,7 +40,7 @@ static bool look_at_lock(void *arg, const struct path_node *n)
             s->lapsed = session;
     }
     /* At older feature levels, a busy lock takes precedence over too many leases. */
-    return !s->is_busy && (s->n_leases <= LOCK_MOVED_MAX || t->level < LOCK_LEVEL_PRECONDITIONS);
+    return !s->is_busy && (s->n_leases <= LOCK_MOVED_MAX || old_rename_reports_limit(t));
 }
 
 static struct survey survey_directory(const struct path_node *directory)
@@ -81,8 +81,8 @@ static enum lock_code check_move_target(const struct op *o, const struct path_no
 {
     if (n == NULL)
         return LOCK_OK;
-    if (table_has_identity(o->t) && (o->c->flags & LOCK_F_REPLACE) != 0 && !n->is_directory &&
-        node_name_of_file(n) != NULL)
+    if (!old_rename_reports_exists(o->t) && (o->c->flags & LOCK_F_REPLACE) != 0 &&
+        !n->is_directory && node_name_of_file(n) != NULL)
         return LOCK_NOT_DIR;
     if (!n->is_directory || directory_lock(n) != NULL || (o->c->flags & LOCK_F_REPLACE) == 0)
         return LOCK_EXISTS;
@@ -116,7 +116,7 @@ enum lock_code directory_check_move(const struct op *o,
         return LOCK_CONFLICT;
     assert(from->is_directory || from->holds != NULL);
     if (!paths_fit(from, to))
-        return t->level >= LOCK_LEVEL_PRECONDITIONS ? LOCK_TOO_BIG : LOCK_LIMIT;
+        return old_rename_reports_limit(t) ? LOCK_LIMIT : LOCK_TOO_BIG;
     uint64_t n_more = ret_place->n_missing + (uint64_t)!from->is_directory;
     if (s.n_leases > LOCK_MOVED_MAX ||
         !room_for_parents(o->t, ret_place, ret_place->n_missing, false) ||

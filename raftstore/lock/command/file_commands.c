@@ -106,7 +106,7 @@ enum lock_code op_remove(struct op *o)
     if ((c->flags & LOCK_F_UNLOCKED) != 0 && home->holds != NULL)
         return LOCK_NOT_OWNER;
     struct name_change change = name_change_of(o, at.node);
-    if (unlocks && o->t->level >= LOCK_LEVEL_LIVENESS && node_linked_file(o->t, at.node) != NULL) {
+    if (unlocks && !old_unlock_ignores_links(o->t) && node_linked_file(o->t, at.node) != NULL) {
         /* Without LOCK_F_FOLLOW, the mount would give up its lock on a file that still has a name. */
         if (change.follower == NULL)
             return LOCK_CONFLICT;
@@ -219,7 +219,7 @@ enum lock_code link_file(struct op *o)
     struct file_target at;
     struct place to;
     /* A rename can have given the file the new name since the caller looked it up. */
-    if (t->level >= LOCK_LEVEL_PRECONDITIONS && command_has_identity(c) &&
+    if (!old_self_link_is_invalid(t) && command_has_identity(c) &&
         (bytes_equal(c->paths[0], c->paths[1]) || path_is_below(c->paths[0], c->paths[1])))
         return LOCK_EXISTS;
     if (command_has_identity(c))
@@ -235,7 +235,7 @@ enum lock_code link_file(struct op *o)
         return LOCK_IS_DIR;
     if (c->token == 0 && target_is_leased(&at))
         return LOCK_NOT_OWNER;
-    if (table_has_identity(t) && lease_would_conflict(o, &at))
+    if (!old_links_lock_separately(t) && lease_would_conflict(o, &at))
         return file_evict_lapsed(t, at.node) ? link_file(o) : LOCK_CONFLICT;
     code = target_may_make(o, &at, 1, to.n_missing);
     if (code == LOCK_OK && !room_for_holds(t, t->payer, NULL, 1))
@@ -263,7 +263,7 @@ enum lock_code link_file(struct op *o)
     r.holder.perm = f->perm;
     assert(n->holds == NULL && n->contention == NULL); /* Checked by place_free(). */
     struct hold *made = hold_new(t, n, &r, t->next_token++);
-    uint64_t hold_token = table_has_identity(t) && at.lease == NULL ? 0 : made->token;
+    uint64_t hold_token = !old_lease_binds_name(t) && at.lease == NULL ? 0 : made->token;
     file_name_changed(t, file_name_add(t, n, f, hold_token));
     effect_hold(t, LOCK_EFFECT_GRANTED, made)->seq = c->seq;
     result_of_hold(made, o->r);

@@ -44,7 +44,7 @@ static enum lock_code
 check_source(const struct op *o, const struct file_target *at, struct session **ret_lapsed)
 {
     bool is_directory = target_is_directory(o, at);
-    bool follows = o->t->level >= LOCK_LEVEL_LIVENESS && command_has_identity(o->c);
+    bool follows = !old_rename_ignores_holders(o->t) && command_has_identity(o->c);
     struct name_change change = {.follower = follows ? o->s : NULL};
     if (is_directory ? at->lease == NULL && lock_has_mkdir_lease(at->lock) : target_is_leased(at))
         return LOCK_NOT_OWNER;
@@ -53,7 +53,7 @@ check_source(const struct op *o, const struct file_target *at, struct session **
     if (!is_directory && at->name == NULL && at->lease == NULL && (o->c->flags & LOCK_F_MAKE) == 0)
         return follows && check_holders(o, at, ret_lapsed) == LOCK_CONFLICT ? LOCK_CONFLICT
                                                                             : LOCK_NOT_FOUND;
-    if (!is_directory && at->lock != NULL && table_has_identity(o->t) &&
+    if (!is_directory && at->lock != NULL && !old_lock_stays_at_name(o->t) &&
         (node_has_old_waiters(at->lock) || file_name_is_pinned(o->t, at->lock, change)))
         return LOCK_CONFLICT;
     return check_holders(o, at, ret_lapsed);
@@ -141,7 +141,7 @@ extends_lock(const struct op *o, const struct file_target *at, const struct path
 {
     bool has_links = node_linked_file(o->t, at->node) != NULL ||
                      (at->lease != NULL && hold_twin(at->lease) != 0);
-    return table_has_identity(o->t) && has_links && to != NULL &&
+    return !old_links_lock_separately(o->t) && has_links && to != NULL &&
            node_keeps_users(to, name_change_of(o, to));
 }
 
@@ -278,7 +278,7 @@ rename_directory(const struct op *o, const struct file_target *at, struct sessio
     assert(from->is_directory);
     /* The lock on the directory's path stays at the old path. */
     struct path_node *made = directory_move(t, from, &to);
-    if (t->level >= LOCK_LEVEL_PERMISSIONS) {
+    if (!old_keeps_directory_ctime(t)) {
         struct directory *d = made->directory;
         digest_changed(t, made, false);
         d->changed_ns = t->stamp_ns;

@@ -36,7 +36,7 @@ enum lock_code target_find(const struct op *o, struct file_target *ret)
             return code != LOCK_OK ? code : LOCK_NOT_FOUND;
         /* An older mount, which sends no file ids, locks by path. It must not write to a file that
          * has moved to another path, where its lock does not apply. */
-        if (h == NULL && (f == NULL || (table_has_identity(t) && !command_has_identity(c))))
+        if (h == NULL && (f == NULL || (!old_write_follows_file(t) && !command_has_identity(c))))
             return LOCK_NOT_FOUND;
         struct path_node *n = h != NULL ? h->node : RB_MIN(file_name_tree, &f->names)->node;
         look_at(ret, n->name_size == 0 ? n->parent : n);

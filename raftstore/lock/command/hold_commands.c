@@ -32,7 +32,7 @@ find_lock(const struct op *o, struct path_node **ret_node, struct hold **ret_nam
         n = node_lock(node_at(o->t, c->paths[0]));
     }
     if (n == NULL || n->holds == NULL ||
-        (table_hides_lapsed(o->t) && node_count_live_holds(n) == 0))
+        (!old_shows_lapsed_holds(o->t) && node_count_live_holds(n) == 0))
         return LOCK_NOT_HELD;
     *ret_node = n;
     *ret_named = h;
@@ -81,7 +81,7 @@ enum lock_code find_own(struct op *o, struct hold **ret_hold)
 static bool renewal_pins(const struct op *o, const struct hold *h)
 {
     bool is_by_token = h->session_id != o->s->id && (o->c->flags & LOCK_F_SAME_TIME) == 0;
-    return o->t->level >= LOCK_LEVEL_PINS && ((o->c->flags & LOCK_F_PIN) != 0 || is_by_token);
+    return !old_ignores_pins(o->t) && ((o->c->flags & LOCK_F_PIN) != 0 || is_by_token);
 }
 
 enum lock_code op_renew(struct op *o)
@@ -183,8 +183,8 @@ static bool removes_full_directory(const struct op *o)
 static void unlink_leased_link(const struct op *o, const struct hold *h)
 {
     struct file_name *name = node_name_of_file(h->node);
-    if (table_has_identity(o->t) && h->kind == LOCK_KIND_EXCL && h->ttl_ms != 0 && name != NULL &&
-        (o->c->flags & (LOCK_F_ANYWHERE | LOCK_F_LEAVE)) == 0)
+    if (!old_lease_binds_name(o->t) && h->kind == LOCK_KIND_EXCL && h->ttl_ms != 0 &&
+        name != NULL && (o->c->flags & (LOCK_F_ANYWHERE | LOCK_F_LEAVE)) == 0)
         file_name_bind(o->t, name, h->token);
 }
 
@@ -301,7 +301,7 @@ enum lock_code convert_hold(struct op *o, struct hold *h, bool exclusive)
         .kind = (enum lock_kind)h->kind,
     };
     r.claim.exclusive = true;
-    if (o->t->level >= LOCK_LEVEL_PRECONDITIONS && o->c->op == LOCK_OP_ACQUIRE &&
+    if (!old_acquire_keeps_note(o->t) && o->c->op == LOCK_OP_ACQUIRE &&
         (o->c->flags & LOCK_F_NO_LESS) != 0)
         r.note = o->c->note;
     struct place place = {.node = h->node};

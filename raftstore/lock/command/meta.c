@@ -8,11 +8,11 @@ static void set_limits(struct lock_table *t, struct lock_limits l)
     if (l.holds_max == 0 && l.holds_per_session_max == 0 && l.waiters_max == 0 &&
         l.sessions_max == 0 && l.directories_max == 0)
         return;
-    if (!table_is_fair(t) || l.files_max == 0 || l.file_bytes_max == 0) {
+    if (old_limits_are_fixed(t) || l.files_max == 0 || l.file_bytes_max == 0) {
         l.files_max = t->limits.files_max;
         l.file_bytes_max = t->limits.file_bytes_max;
     }
-    if (t->level < LOCK_LEVEL_SESSION_QUOTA || l.user_sessions_max == 0)
+    if (old_has_no_session_quota(t) || l.user_sessions_max == 0)
         l.user_sessions_max = t->limits.user_sessions_max;
     t->limits = l;
 }
@@ -86,14 +86,14 @@ enum lock_code op_epoch(struct op *o)
 
 enum lock_code op_level(struct op *o)
 {
-    bool was_fair = table_is_fair(o->t), was_hiding = table_hides_lapsed(o->t);
+    bool never_yielded = old_never_yields(o->t), showed_lapsed = old_shows_lapsed_holds(o->t);
     if (o->c->level > o->t->level)
         o->t->level = o->c->level;
-    if (table_is_fair(o->t))
+    if (!old_limits_are_fixed(o->t))
         set_limits(o->t, o->c->limits);
-    if (table_is_fair(o->t) && !was_fair)
+    if (!old_never_yields(o->t) && never_yielded)
         waiters_adopt_overtaking(o->t);
-    if (!was_hiding) {
+    if (showed_lapsed) {
         struct session *s, *next;
         RB_FOREACH_SAFE(s, lapsed_tree, &o->t->lapsed, next)
             lapsed_hide(o->t, s);

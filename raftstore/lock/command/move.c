@@ -36,8 +36,8 @@ static enum lock_code find_new_place(struct op *o, struct hold **io_hold, struct
         /* The lease of a plain empty directory does not block tree locks, so another owner may hold
          * one above it. A link must therefore be checked against all tree locks, like a new hold.
          */
-        bool may_be_covered =
-            o->c->op == LOCK_OP_LINK && hold_is_provisional(*io_hold) && table_is_fair(o->t);
+        bool may_be_covered = o->c->op == LOCK_OP_LINK && hold_is_provisional(*io_hold) &&
+                              !old_empty_lease_blocks_tree(o->t);
         code = place_admits(ret_place, may_be_covered ? NULL : (*io_hold)->node, &c, &lapsed);
         if (code != LOCK_OK || lapsed == NULL)
             return code;

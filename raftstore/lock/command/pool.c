@@ -12,7 +12,7 @@
 
 static bool pool_valid(const struct lock_table *t, const struct lock_command *c)
 {
-    if (!table_is_fair(t) || c->n_paths < 1 || c->n_paths > LOCK_POOL_MAX ||
+    if (old_rejects_pools(t) || c->n_paths < 1 || c->n_paths > LOCK_POOL_MAX ||
         !owner_valid(c->owner) || c->kind != LOCK_KIND_API || c->agent != 0 || c->parent_id != 0 ||
         c->start != 0 || c->end != LOCK_RANGE_END || (c->flags & LOCK_F_LEAVE) != 0 ||
         !pool_count_valid(t, c->count, c->n_paths))
@@ -70,7 +70,7 @@ static uint64_t eligible_paths(const struct op *o)
 
 bool pool_may_skip(const struct lock_table *t, enum lock_code code)
 {
-    return t->level >= LOCK_LEVEL_JOBS && (code == LOCK_IS_DIR || code == LOCK_NOT_DIR);
+    return !old_pool_never_skips(t) && (code == LOCK_IS_DIR || code == LOCK_NOT_DIR);
 }
 
 enum lock_code pool_acquire_without(const struct op *o, unsigned skipped)

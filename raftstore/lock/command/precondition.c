@@ -142,7 +142,7 @@ static enum lock_code check_breaks(const struct op *o)
 static bool owns_destination(const struct op *o)
 {
     const struct path_node *n = node_of_path(o, 1);
-    if (o->t->level < LOCK_LEVEL_LIVENESS || o->c->credentials.size < 4 || n == NULL)
+    if (old_replace_needs_entry_id(o->t) || o->c->credentials.size < 4 || n == NULL)
         return false;
     uint32_t uid = credentials_id(o->c->credentials, 0);
     if (n->is_directory)
@@ -204,7 +204,7 @@ enum lock_code preconditions_check(const struct op *o)
 void preconditions_note_break(struct lock_table *t, const struct hold *h)
 {
     struct session *s = hold_session(h);
-    if (s == NULL || t->level < LOCK_LEVEL_PRECONDITIONS)
+    if (s == NULL || old_forgets_breaks(t))
         return;
     digest_session(t, s, false);
     s->broken_index = t->index;

@@ -104,7 +104,7 @@ static enum lock_code locate(const struct lock_table *t,
      * that path too, unless the owner also holds the file: a delayed request has then reached the
      * vacated name. */
     if (owner_is_at(named, target->owner) &&
-        (t->level < LOCK_LEVEL_PRECONDITIONS || !owner_holds_file(t, target))) {
+        (old_former_name_wins(t) || !owner_holds_file(t, target))) {
         *ret_location = AT_FORMER_NAME;
         return LOCK_OK;
     }
@@ -185,7 +185,7 @@ static enum lock_code resolve_first_path(struct resolver *r)
     /* A mount addresses the file of a lease by the lease's token.  If the lease was renamed and has
      * left that file behind, the write is meant for the lease. */
     if (c->op == LOCK_OP_WRITE && (c->flags & LOCK_F_OR_NAME) != 0 && location == AT_OTHER_NAME &&
-        r->t->level >= LOCK_LEVEL_PRECONDITIONS && tokens_find(&r->t->tokens, c->file_id) != NULL)
+        !old_write_finds_left_file(r->t) && tokens_find(&r->t->tokens, c->file_id) != NULL)
         return LOCK_CONFLICT;
     set_path(r, 0, path);
     if (location == AT_FORMER_NAME)
@@ -234,7 +234,7 @@ static enum lock_code resolve_link(struct resolver *r, unsigned i)
     if (home == n)
         return LOCK_OK;
     if (c->op == LOCK_OP_ACQUIRE && !command_has_identity(c) && home->is_lapsed &&
-        table_hides_lapsed(r->t))
+        !old_shows_lapsed_holds(r->t))
         return LOCK_OK; /* lapsed_evict() frees the other name. */
     /* Refuse to redirect a path-only ACQUIRE to another hard link in two cases. An older mount
      * recognizes its flock and fcntl locks by path. A lease that created its name unlinks it when
@@ -277,7 +277,7 @@ static enum lock_code resolve(struct resolver *r)
     const struct lock_command *c = r->c;
     if (!command_has_identity(c) && (c->file_id | c->parent2_id | c->replaced_token) != 0)
         return LOCK_INVALID;
-    if (!table_has_identity(t))
+    if (old_rejects_ids(t))
         return command_has_identity(c) ? LOCK_INVALID : LOCK_OK;
     if (c->op == LOCK_OP_ACQUIRE && c->n_paths > 0 && c->paths[0].size > 0 &&
         *(const char *)c->paths[0].data == '/')

@@ -53,7 +53,7 @@ uint64_t wait_lease_of_ticket(const struct op *o)
 static bool command_valid(const struct op *o)
 {
     const struct lock_command *c = o->c;
-    if (o->t->level < LOCK_LEVEL_LIVENESS || !owner_valid(c->wait_id) || c->ticket == 0)
+    if (old_rejects_wait_leases(o->t) || !owner_valid(c->wait_id) || c->ticket == 0)
         return false;
     if (c->op == LOCK_OP_CANCEL)
         return c->wait_ttl_ms == 0;

@@ -55,13 +55,6 @@ struct wait_search {
     bool choice;
 };
 
-/* Return true if the search must treat earlier waiters as blockers. From LOCK_LEVEL_FAIRNESS on
- * they only delay a request, because it eventually overtakes them (overtake.c). */
-static bool follows_queues(const struct wait_search *s)
-{
-    return !table_is_fair(s->t);
-}
-
 /* Return the field that marks a waiter as visited by the search. All waiters of one agent (client
  * thread) share the agent's field; a waiter without an agent has its own. */
 static uint64_t *mark_of(struct waiter *w)
@@ -150,7 +143,8 @@ static bool reach_other(void *arg, struct waiter *w)
  * Return: false to stop the search. */
 static bool search_around(struct wait_search *s, const struct waiter *w, unsigned i)
 {
-    struct obstacles o = {reach_holder, follows_queues(s) ? reach_other : NULL, s, &s->edges};
+    struct obstacles o = {reach_holder, old_queues_deadlock(s->t) ? reach_other : NULL, s,
+                          &s->edges};
     struct around x = around_of(s, w, i);
     return obstacles_visit(&o, w, &x);
 }
@@ -171,7 +165,7 @@ static bool search_link(struct wait_search *s, const struct link *l)
         if (!reach(s, hold_agent(h)))
             return false;
     }
-    if (!follows_queues(s))
+    if (!old_queues_deadlock(s->t))
         return true;
     bool arrived = false;
     if (!search_list(s, &l->node->contention->front, l, &c, &arrived))
@@ -224,7 +218,8 @@ static bool other_can_go(void *arg, struct waiter *w)
 
 static bool trees_block(struct wait_search *s, const struct waiter *w, unsigned i)
 {
-    struct obstacles o = {holder_can_go, follows_queues(s) ? other_can_go : NULL, s, &s->edges};
+    struct obstacles o = {holder_can_go, old_queues_deadlock(s->t) ? other_can_go : NULL, s,
+                          &s->edges};
     struct around x = around_of(s, w, i);
     return !obstacles_visit(&o, w, &x);
 }
@@ -236,7 +231,7 @@ static bool link_blocks(struct wait_search *s, const struct link *l)
     struct claim c = waiter_claim(l->waiter);
     if (holds_block(s, l, &c))
         return true;
-    for (int i = 0; i < 2 && follows_queues(s); i++) {
+    for (int i = 0; i < 2 && old_queues_deadlock(s->t); i++) {
         const struct link *ahead;
         TAILQ_FOREACH(ahead, i == 0 ? &l->node->contention->front : &l->node->contention->queue,
                       entry) {
@@ -348,7 +343,7 @@ static bool block_each_other(const struct link *l, const struct link *other)
  * waits in the front queue, but a lease set waits in the ordinary one. */
 bool deadlock_on_upgrade(const struct lock_table *t, const struct waiter *w)
 {
-    uint32_t sets = t->level >= LOCK_LEVEL_PRECONDITIONS ? WAITER_F_LEASE_SET : 0;
+    uint32_t sets = old_misses_set_deadlock(t) ? 0 : WAITER_F_LEASE_SET;
     if ((w->flags & (WAITER_F_FRONT | sets)) == 0)
         return false;
     for (unsigned i = 0; i < w->n_paths; i++) {

@@ -54,7 +54,7 @@ struct hold *linked_first_conflict(const struct around *x, const struct claim *c
     }
     /* The claim has no owner, because a tree lock is also blocked by its owner's holds. */
     struct linked_conflict s = {.claim = {.end = LOCK_RANGE_END, .exclusive = c->exclusive}};
-    if (x->below != NULL && table_has_identity(t))
+    if (x->below != NULL && !old_links_lock_separately(t))
         (void)marks_visit(x->below, MARK_ON_LINK(mark_blocking(c)), find_hold_on_file, &s);
     return s.found;
 }
@@ -109,7 +109,7 @@ void linked_visit_below(struct lock_table *t,
                         void *arg)
 {
     struct name_search s = {++t->link_search, visit, arg};
-    if (table_has_identity(t))
+    if (!old_links_lock_separately(t))
         (void)marks_visit(directory, MARK_ON_LINK(mark), visit_names_once, &s);
 }
 
@@ -145,6 +145,6 @@ bool linked_may_await(const struct lock_table *t, const struct hold *h)
     struct small_file *f = node_linked_file(t, h->node);
     if (f != NULL)
         return t->n_tree_locks > 0 || is_awaited_elsewhere(f, h->node);
-    return table_has_identity(t) && node_is_tree_lock(h->node) &&
+    return !old_links_lock_separately(t) && node_is_tree_lock(h->node) &&
            marks_below(h->node->parent, MARK_LINKED);
 }

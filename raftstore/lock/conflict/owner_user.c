@@ -33,7 +33,7 @@ bool owner_is_other_user(const struct lock_table *t,
                          const struct place *p,
                          const struct acquisition *r)
 {
-    if (r->kind != LOCK_KIND_API || !table_is_fair(t))
+    if (r->kind != LOCK_KIND_API || old_charges_no_user(t))
         return false;
     if (is_held_by_other_user(p->node, r) ||
         (t->n_tree_locks > 0 && is_tree_held_by_other_user(place_around(p).above, r)))

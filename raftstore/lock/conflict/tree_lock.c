@@ -120,7 +120,7 @@ void covered_move(struct lock_table *t,
 bool hold_blocks_tree(const struct hold *h, const struct claim *c)
 {
     return (h->exclusive || c->exclusive) &&
-           !(hold_is_provisional(h) && table_is_fair(node_table(h->node)));
+           (!hold_is_provisional(h) || old_empty_lease_blocks_tree(node_table(h->node)));
 }
 
 bool around_holds_conflict(const struct around *x, const struct claim *c)
@@ -129,7 +129,7 @@ bool around_holds_conflict(const struct around *x, const struct claim *c)
     if (x->below != NULL) {
         const struct covered *b = &x->below->directory->covered;
         size_t n_provisional = c->exclusive ? b->n_provisional : b->n_provisional_exclusive;
-        size_t n_ignored = table_is_fair(node_table(x->below)) ? n_provisional : 0;
+        size_t n_ignored = old_empty_lease_blocks_tree(node_table(x->below)) ? 0 : n_provisional;
         if ((c->exclusive ? b->n_holds : b->n_exclusive) > n_ignored)
             return true;
     }
@@ -209,7 +209,7 @@ bool covered_visit(const struct path_node *directory,
                    bool (*visit)(void *arg, const struct path_node *n),
                    void *arg)
 {
-    if (node_table(directory)->level < LOCK_LEVEL_PRECONDITIONS)
+    if (old_visits_idle_entries(node_table(directory)))
         return visit_entries(directory, true, visit, arg);
     return marks_visit(directory, mark_blocking(c), visit, arg);
 }

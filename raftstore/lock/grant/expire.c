@@ -97,7 +97,7 @@ static void expire_named(struct lock_table *t, const struct lock_command *c)
 bool expire_due(struct lock_table *t, const struct lock_command *c)
 {
     bool any = heap_is_due(t);
-    while (heap_is_due(t) && (!table_is_fair(t) || t->n_expiries < LOCK_EXPIRIES_MAX)) {
+    while (heap_is_due(t) && (old_expiries_are_unlimited(t) || t->n_expiries < LOCK_EXPIRIES_MAX)) {
         expire_first(t);
         t->n_expiries++;
     }

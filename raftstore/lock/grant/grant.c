@@ -59,7 +59,7 @@ void hold_finish(struct lock_table *t, struct hold *h, enum lock_code code)
     free(h);
     if (node_name_of_file(n) != NULL)
         file_hold_ended(t, n, token);
-    if (was_mkdir_lease && table_hides_lapsed(t) && !lock_has_mkdir_lease(n))
+    if (was_mkdir_lease && !old_shows_lapsed_holds(t) && !lock_has_mkdir_lease(n))
         (void)evict_below(t, n->parent); /* A lapsed hold must not keep the directory. */
     if (was_mkdir_lease)
         lock_directory_ended(t, n);
@@ -95,7 +95,7 @@ static struct hold *linked_lease(const struct lock_table *t, const struct hold *
 static void linked_leases_leave(struct lock_table *t, const struct hold *h)
 {
     struct hold *twin;
-    while (table_has_identity(t) && (twin = linked_lease(t, h)) != NULL) {
+    while (!old_linked_lease_stays(t) && (twin = linked_lease(t, h)) != NULL) {
         if (kind_is_directory((enum lock_kind)twin->kind))
             lock_directory_left_behind(t, twin);
         else
@@ -231,7 +231,7 @@ struct hold *hold_claim_again(struct lock_table *t, struct hold *h)
  * Return: the hold, which may have been reallocated. */
 struct hold *hold_update_note(struct lock_table *t, struct hold *h, struct bytes note)
 {
-    if (t->level < LOCK_LEVEL_PRECONDITIONS || h->kind != LOCK_KIND_API || note.size == 0 ||
+    if (old_acquire_keeps_note(t) || h->kind != LOCK_KIND_API || note.size == 0 ||
         note.size > LOCK_NOTE_BYTES_MAX || bytes_equal(note, hold_note(h)))
         return h;
     struct hold *d = hold_dup(h, false, false, note);
@@ -417,7 +417,7 @@ grant_path(struct lock_table *t, const struct acquisition *r, struct path_node *
 {
     struct acquisition made = *r;
     const struct directory *parent = n->parent->directory;
-    if (t->level >= LOCK_LEVEL_PERMISSIONS && (parent->perm & PERM_SET_GROUP_ID) != 0)
+    if (!old_ignores_setgid(t) && (parent->perm & PERM_SET_GROUP_ID) != 0)
         made.holder.gid = parent->gid;
     /* All holds of one owner on a lock must agree on whether they lock the file or the path, so the
      * new hold takes that setting from an existing one. */

@@ -332,7 +332,7 @@ void settle(struct lock_table *t)
             effect_hold(t, LOCK_EFFECT_WANTED, h);
     }
     t->n_fresh = 0;
-    for (size_t i = 0; i < t->n_touched && table_has_identity(t); i++) {
+    for (size_t i = 0; i < t->n_touched && !old_lease_drops_locked_files(t); i++) {
         progress_step(t->progress);
         lock_directory_sweep(t, t->touched[i]);
     }

@@ -55,7 +55,7 @@ static bool keeps_abandoned_directory(const struct lock_table *t, const struct p
 
 void lapsed_hide(struct lock_table *t, struct session *s)
 {
-    if (!table_hides_lapsed(t))
+    if (old_shows_lapsed_holds(t))
         return;
     report_holds(t, s, LOCK_EFFECT_ENDED, LOCK_SESSION_ENDED);
     const struct hold *h = s->holds;
@@ -69,7 +69,7 @@ void lapsed_hide(struct lock_table *t, struct session *s)
 
 void lapsed_reveal(struct lock_table *t, const struct session *s)
 {
-    if (table_hides_lapsed(t))
+    if (!old_shows_lapsed_holds(t))
         report_holds(t, s, LOCK_EFFECT_GRANTED, LOCK_OK);
 }
 
@@ -225,7 +225,7 @@ static bool evict_some(struct lock_table *t, const struct lock_command *c)
 bool lapsed_evict(struct lock_table *t, const struct lock_command *c)
 {
     bool any = false;
-    while (table_hides_lapsed(t) && t->n_lapsed > 0 && c->n_paths > 0 && evict_some(t, c)) {
+    while (!old_shows_lapsed_holds(t) && t->n_lapsed > 0 && c->n_paths > 0 && evict_some(t, c)) {
         settle(t);
         any = true;
     }
@@ -269,7 +269,7 @@ unsigned lock_stale_sessions(const struct lock_table *t,
                              unsigned n_max)
 {
     /* At older feature levels, the holds are listed, so an operator can break them. */
-    if (!table_hides_lapsed(t))
+    if (old_shows_lapsed_holds(t))
         return 0;
     struct session key = {.deadline_ns = cursor->deadline_ns, .id = cursor->session_id};
     struct session *s = RB_NFIND(lapsed_tree, (struct lapsed_tree *)(uintptr_t)&t->lapsed, &key);

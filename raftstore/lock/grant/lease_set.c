@@ -14,7 +14,7 @@ bool command_is_lease_set(const struct lock_table *t, const struct lock_command 
 {
     if (c->count != 0)
         return command_is_pool(c) && c->n_paths <= LOCK_POOL_MAX;
-    return t->level >= LOCK_LEVEL_LEASE_SETS && c->op == LOCK_OP_ACQUIRE && c->n_paths > 1 &&
+    return !old_ignores_lease_sets(t) && c->op == LOCK_OP_ACQUIRE && c->n_paths > 1 &&
            c->n_paths <= LOCK_PATHS_MAX && c->ttl_ms != 0 && !kind_is_posix(c->kind) &&
            (c->flags & (LOCK_F_NO_LESS | LOCK_F_ANY)) == LOCK_F_NO_LESS;
 }

@@ -40,11 +40,6 @@
 /* Most locks in a tree that are compared to find the oldest blocking hold. */
 #define CANDIDATES_MAX 64u
 
-static bool uses_hold_age(const struct lock_table *t)
-{
-    return t->level >= LOCK_LEVEL_PRECONDITIONS;
-}
-
 static uint64_t yield_timeout_ms(const struct waiter *w)
 {
     return YIELD_TIMEOUT_MS << w->n_yields;
@@ -58,7 +53,7 @@ static void review_at(struct lock_table *t, uint64_t at_ns)
 
 void waiters_review_soon(struct lock_table *t)
 {
-    if (t->n_waiters > 0 && table_is_fair(t))
+    if (t->n_waiters > 0 && !old_never_yields(t))
         review_at(t, time_after_ms(t->stamp_ns, REVIEW_MS));
 }
 
@@ -92,16 +87,16 @@ static uint64_t
 find_blocker_among(const struct lock_table *t, const struct waiter *w, unsigned first, unsigned end)
 {
     struct blocker_search s = {.claim = waiter_claim(w)};
-    bool skips_saturated = t->level < LOCK_LEVEL_JOBS && waiter_paths_needed(w) == 1;
+    bool skips_saturated = old_yields_to_oldest_hold(t) && waiter_paths_needed(w) == 1;
     for (unsigned i = first; i < end; i++) {
         const struct path_node *n = w->links[i].node;
         if (skips_saturated && node_is_saturated(n))
             continue;
         struct around x = node_around(n);
         keep_oldest(&s, node_first_conflict(n, &s.claim));
-        if (s.token == 0 || uses_hold_age(t))
+        if (s.token == 0 || !old_ignores_hold_age(t))
             keep_oldest(&s, around_first_conflict(&x, &s.claim));
-        if (uses_hold_age(t)) {
+        if (!old_ignores_hold_age(t)) {
             keep_oldest(&s, linked_first_conflict(&x, &s.claim));
             if (x.below != NULL)
                 (void)covered_visit(x.below, &s.claim, keep_oldest_in_tree, &s);
@@ -146,7 +141,7 @@ static bool may_block_others(const struct waiter *w)
 /* Return the token of the hold that left fewer locks than the waiter needs, or 0. */
 static uint64_t find_blocker(const struct lock_table *t, const struct waiter *w)
 {
-    if (w->count == 0 && t->level < LOCK_LEVEL_JOBS)
+    if (w->count == 0 && old_yields_to_oldest_hold(t))
         return find_blocker_among(t, w, 0, w->n_paths);
     if (!may_block_others(w))
         return 0;
@@ -168,7 +163,7 @@ static bool hold_blocks(const struct lock_table *t, const struct hold *h, const 
         if (h->node == n ? claims_conflict(&held, &wanted)
                          : (held.exclusive || wanted.exclusive) && tree_lock_overlaps(h->node, n))
             return true;
-        if (uses_hold_age(t) && linked_hold_blocks(t, h, n, &wanted))
+        if (!old_ignores_hold_age(t) && linked_hold_blocks(t, h, n, &wanted))
             return true;
     }
     return false;
@@ -180,7 +175,7 @@ static bool blocker_persists(const struct lock_table *t, const struct waiter *w)
 {
     /* A waiter that has no choice of members or slots needs the end of every conflicting hold. */
     bool has_choice = w->limit != 0 || (w->flags & WAITER_F_ANY) != 0;
-    if (t->level >= LOCK_LEVEL_JOBS ? has_choice : w->count != 0)
+    if (old_yields_to_oldest_hold(t) ? w->count != 0 : has_choice)
         return w->blocker != 0 && find_blocker(t, w) == w->blocker;
     if (w->blocker == BLOCKER_UNKNOWN)
         return (w->flags & WAITER_F_YIELDS) == 0 && find_blocker(t, w) == BLOCKER_UNKNOWN;
@@ -197,7 +192,8 @@ static bool blocker_persists(const struct lock_table *t, const struct waiter *w)
  * exists when raise_yield_timeout() needs its age. */
 static void remember_grant_time(struct lock_table *t, struct waiter *w)
 {
-    if (!uses_hold_age(t) || (w->flags & WAITER_F_YIELDS) == 0 || waiter_in_minimum_yield(t, w))
+    if (old_ignores_hold_age(t) || (w->flags & WAITER_F_YIELDS) == 0 ||
+        waiter_in_minimum_yield(t, w))
         return;
     const struct hold *h = tokens_find(&t->tokens, w->blocker);
     if (h == NULL || h->since_ns >= w->yield_ns)
@@ -211,7 +207,7 @@ static void remember_grant_time(struct lock_table *t, struct waiter *w)
  * of the time for which this waiter stalled it. */
 static void raise_yield_timeout(const struct lock_table *t, struct waiter *w)
 {
-    uint64_t age_ns = uses_hold_age(t) ? t->stamp_ns - w->yield_ns : 0;
+    uint64_t age_ns = old_ignores_hold_age(t) ? 0 : t->stamp_ns - w->yield_ns;
     if (w->n_yields < DOUBLINGS_MAX)
         w->n_yields++;
     while (w->n_yields < AGE_DOUBLINGS_MAX && yield_timeout_ms(w) * LOCK_NS_PER_MS < 2 * age_ns)

@@ -21,8 +21,8 @@ unsigned pool_find_owned(struct path_node *const *locks, unsigned n, struct byte
 
 bool pool_count_valid(const struct lock_table *t, uint32_t count, unsigned n_paths)
 {
-    return count == 0 || (t->level >= LOCK_LEVEL_LIVENESS && count >= 2 && count <= n_paths &&
-                          count <= LOCK_PATHS_MAX);
+    return count == 0 ||
+           (!old_rejects_count(t) && count >= 2 && count <= n_paths && count <= LOCK_PATHS_MAX);
 }
 
 unsigned pool_first(uint64_t mask)

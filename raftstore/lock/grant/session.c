@@ -258,7 +258,7 @@ struct lock_command lock_opening_acquire(const struct lock_command *open)
 static struct session *find_earlier_attempt(const struct lock_table *t,
                                             const struct lock_command *c)
 {
-    if (t->level < LOCK_LEVEL_SHORT_SESSIONS || c->session_number == 0)
+    if (old_open_never_acquires(t) || c->session_number == 0)
         return NULL;
     struct session *s = session_find(t, lock_session_of_retry(c));
     if (s == NULL || s->holds == NULL || !bytes_equal(bytes_of(s->host, s->host_size), c->host))
@@ -341,7 +341,7 @@ enum lock_code op_session_keepalive(struct op *o)
 
 enum lock_code op_session_close(struct op *o)
 {
-    bool releases = o->t->level >= LOCK_LEVEL_SHORT_SESSIONS && (o->c->flags & LOCK_F_RELEASE) != 0;
+    bool releases = !old_close_never_releases(o->t) && (o->c->flags & LOCK_F_RELEASE) != 0;
     end_with(o->t, o->s, releases ? LOCK_RELEASED : LOCK_SESSION_ENDED);
     o->s = NULL;
     return LOCK_OK;
@@ -351,7 +351,7 @@ enum lock_code op_session_break(struct op *o)
 {
     struct session *s = session_find(o->t, o->c->target_session);
     /* The requester's own session must outlive the command, to cache its result. */
-    if (o->t->level < LOCK_LEVEL_SESSION_QUOTA || s == o->s)
+    if (old_rejects_session_break(o->t) || s == o->s)
         return LOCK_INVALID;
     if (s == NULL)
         return LOCK_NOT_FOUND;

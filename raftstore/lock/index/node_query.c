@@ -63,7 +63,8 @@ struct path_node *directory_lock(const struct path_node *directory)
 struct small_file *node_linked_file(const struct lock_table *t, const struct path_node *n)
 {
     const struct file_name *name = n != NULL ? node_name_of_file(n) : NULL;
-    return name != NULL && name->file->n_names > 1 && table_has_identity(t) ? name->file : NULL;
+    return name != NULL && name->file->n_names > 1 && !old_links_lock_separately(t) ? name->file
+                                                                                    : NULL;
 }
 
 struct hold *node_only_lease(const struct path_node *lock)
@@ -84,7 +85,7 @@ size_t node_count_live_holds(const struct path_node *lock)
 
 const struct hold *hold_skip_hidden(const struct lock_table *t, const struct hold *h)
 {
-    if (h != NULL && table_hides_lapsed(t) && node_count_live_holds(h->node) == 0)
+    if (h != NULL && !old_shows_lapsed_holds(t) && node_count_live_holds(h->node) == 0)
         return NULL;
     while (h != NULL && hold_is_hidden(t, h))
         h = h->next;
@@ -106,7 +107,7 @@ size_t directory_count_visible(const struct path_node *directory)
 {
     const struct directory *d = directory->directory;
     const struct path_node *lock = directory_lock(directory);
-    if (d->n_ghosts == 0 || !table_hides_lapsed(node_table(directory)))
+    if (d->n_ghosts == 0 || old_shows_lapsed_holds(node_table(directory)))
         return d->n_entries - (lock != NULL);
     return d->n_entries - d->n_ghosts - (lock != NULL && !lock->is_ghost);
 }

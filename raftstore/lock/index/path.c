@@ -23,8 +23,8 @@ bool lock_path_valid(struct bytes path)
 
 bool path_valid(const struct lock_table *t, struct bytes path)
 {
-    return lock_path_valid(path) || (table_has_identity(t) && removed_path_id(path) != 0) ||
-           (t->level >= LOCK_LEVEL_TREES && lock_name_is_tree(path));
+    return lock_path_valid(path) || (!old_rejects_ids(t) && removed_path_id(path) != 0) ||
+           (!old_rejects_tree_locks(t) && lock_name_is_tree(path));
 }
 
 bool path_is_below(struct bytes path, struct bytes ancestor)

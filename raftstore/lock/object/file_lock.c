@@ -187,7 +187,7 @@ struct hold *hold_move(struct lock_table *t, struct hold *h, struct path_node *t
         record_end(t, h, LOCK_ENDING_UNLINKED);
     struct lock_effect *e = effect_hold(t, LOCK_EFFECT_RENAMED, h);
     e->path2 = effects_path(t, to);
-    e->file_id = table_has_identity(t) ? node_file_id(to) : 0;
+    e->file_id = old_rejects_ids(t) ? 0 : node_file_id(to);
     struct hold *moved = hold_dup(h, false, false, hold_note(h));
     moved->node = to;
     moved->follows = moved->follows || follows;
@@ -224,7 +224,7 @@ void file_waiters_gather(struct lock_table *t, struct path_node *home)
 {
     struct small_file *f = node_linked_file(t, home);
     struct file_name *name;
-    if (f == NULL || t->level < LOCK_LEVEL_PRECONDITIONS)
+    if (f == NULL || old_queue_per_name(t))
         return;
     RB_FOREACH(name, file_name_tree, &f->names) {
         const struct link *l = name->node->holds == NULL ? first_link(name->node) : NULL;
@@ -269,7 +269,7 @@ static void waiter_keep_at_name(struct lock_table *t, struct waiter *w)
 void file_lock_vacate(struct lock_table *t, const struct file_name *name)
 {
     struct path_node *from = name->node;
-    if (!table_has_identity(t) || !node_is_in_use(from))
+    if (old_lock_stays_at_name(t) || !node_is_in_use(from))
         return;
     struct path_node *to = next_home(t, name);
     /* Lets settle() free a newly created node if no hold or waiter moves to it. */

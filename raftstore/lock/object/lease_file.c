@@ -48,7 +48,7 @@ void lease_file_make(struct lock_table *t, const struct hold *h, struct bytes te
         if (small_file_fits(t, f, NULL, x, true))
             small_file_write(t, f, x);
         /* Keep the modification time that stat(2) showed for the lease. */
-        if (table_has_identity(t)) {
+        if (!old_lease_file_resets_mtime(t)) {
             digest_file(t, f, false);
             f->mtime_ns = hold_mtime(h);
             f->written_ns = h->renewed_ns;
@@ -56,7 +56,7 @@ void lease_file_make(struct lock_table *t, const struct hold *h, struct bytes te
         }
     }
     /* The name is unlinked at the end of the lease only if the lease created it. */
-    bool is_bound = !table_has_identity(t) || kind_makes((enum lock_kind)h->kind);
+    bool is_bound = old_lease_binds_name(t) || kind_makes((enum lock_kind)h->kind);
     const struct hold *at = h;
     do {
         if (lacks_name(at))
@@ -111,7 +111,7 @@ struct hold *lease_file_take(struct lock_table *t, struct hold *h, bool empties)
 void file_id_retire(struct lock_table *t, struct path_node *n, uint64_t id)
 {
     uint64_t next_id = 0;
-    for (struct hold *h = n->holds; h != NULL && table_has_identity(t); h = h->next) {
+    for (struct hold *h = n->holds; h != NULL && !old_lease_binds_name(t); h = h->next) {
         if (h->ttl_ms == 0 || file_token(h) != id)
             continue;
         if (next_id == 0)
@@ -145,7 +145,7 @@ void file_hold_moved(struct lock_table *t, const struct path_node *from, const s
     /* Move the name if it is bound to this hold. Also move it for an O_EXCL lease, which an older
      * mount gets, with an unbound name, when it links an ordinary file. */
     if (name == NULL ||
-        (name->hold_token != h->token && !(table_has_identity(t) && h->kind == LOCK_KIND_EXCL)))
+        (name->hold_token != h->token && (old_lease_binds_name(t) || h->kind != LOCK_KIND_EXCL)))
         return;
     file_waiters_move(t, name->node, h->node);
     file_name_move(t, name, h->node);

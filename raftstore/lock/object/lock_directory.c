@@ -34,7 +34,7 @@ bool lock_directory_is_empty(const struct path_node *directory)
 
 bool lock_is_directory(const struct lock_table *t, const struct path_node *n)
 {
-    const struct hold *h = t->level < LOCK_LEVEL_FILES ? NULL : node_only_lease(n);
+    const struct hold *h = old_mkdir_lease_is_plain(t) ? NULL : node_only_lease(n);
     return h != NULL && kind_is_directory((enum lock_kind)h->kind) &&
            node_name_of_file(n) == NULL && !t->importing;
 }
@@ -101,7 +101,7 @@ static struct path_node *open_up(struct lock_table *t, struct path_node *lock, c
     uint64_t changed_ns = parent->directory->changed_ns, mtime_ns = parent->directory->mtime_ns;
     struct path_node *d = node_new(t, parent, node_name(lock), true);
     t->payer = payer;
-    if (t->level >= LOCK_LEVEL_PERMISSIONS) { /* The parent has the same entries as before. */
+    if (!old_lease_touches_parent(t)) { /* The parent has the same entries as before. */
         digest_changed(t, parent, false);
         parent->directory->changed_ns = changed_ns;
         parent->directory->mtime_ns = mtime_ns;
@@ -171,7 +171,7 @@ static void abandon(struct lock_table *t, struct path_node *directory)
         next = entry_tree_from(directory, node_name(n), true);
         /* A locked file stays until it is unlocked. Until then, the next mkdir lease is blocked. */
         if (name != NULL && name->hold_token == 0 &&
-            !(table_has_identity(t) && file_is_in_use(t, n)))
+            (old_lease_drops_locked_files(t) || !file_is_in_use(t, n)))
             file_name_drop(t, name);
         if (!n->is_directory || lock_has_mkdir_lease(directory_lock(n)))
             continue; /* Skip locks, and directories of other mkdir leases. */
@@ -183,7 +183,7 @@ static void abandon(struct lock_table *t, struct path_node *directory)
     }
     digest_directory(t, directory, false);
     directory->directory->implicit = true;
-    directory->directory->abandoned = table_has_identity(t);
+    directory->directory->abandoned = !old_lease_drops_locked_files(t);
     digest_directory(t, directory, true);
     entry_tree_update(directory);
 }

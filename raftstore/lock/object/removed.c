@@ -48,7 +48,7 @@ struct path_node *removed_lock_need(struct lock_table *t, uint64_t file_id)
 
 void removed_remember(struct lock_table *t, const struct file_name *name)
 {
-    if (t->mute || !table_has_identity(t))
+    if (t->mute || old_rejects_ids(t))
         return;
     struct lock_file_view view = view_file(name);
     size_t path_size = node_path_size(name->node);

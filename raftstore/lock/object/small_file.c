@@ -98,7 +98,7 @@ file_name_add(struct lock_table *t, struct path_node *n, struct small_file *f, u
 
 void file_name_changed(struct lock_table *t, const struct file_name *name)
 {
-    if (t->level < LOCK_LEVEL_PERMISSIONS)
+    if (old_keeps_file_ctime(t))
         return;
     digest_file(t, name->file, false);
     name->file->changed_ns = t->stamp_ns;

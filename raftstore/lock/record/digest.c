@@ -325,11 +325,11 @@ struct lock_digest lock_digest(const struct lock_table *t)
     mix_pair(&m, t->next_queue_number, l->holds_max);
     mix_pair(&m, l->holds_per_session_max, l->waiters_max);
     mix_pair(&m, l->sessions_max, l->directories_max);
-    if (t->level != 0) /* Programs of feature level 0 do not hash the level. */
+    if (!old_digest_omits_level(t))
         mix_pair(&m, t->level, t->review_ns);
-    if (table_is_fair(t))
+    if (!old_limits_are_fixed(t))
         mix_pair(&m, l->files_max, l->file_bytes_max);
-    if (t->level >= LOCK_LEVEL_SESSION_QUOTA)
+    if (!old_has_no_session_quota(t))
         mix_pair(&m, l->user_sessions_max, 0);
     mix_pair(&m, UINT64_C(0xa0761d6478bd642f), UINT64_C(0xe7037ed1a0b428db));
     return (struct lock_digest){m.lo, m.hi};

@@ -44,7 +44,7 @@ struct path_node *directory_find(const struct lock_table *t, uint64_t id)
 void directory_take_lease_id(struct lock_table *t, struct path_node *directory, uint64_t token)
 {
     uint64_t id = LOCK_LEASE_DIRECTORY | token;
-    if (!table_has_identity(t) || indexed(t, id) != NULL)
+    if (old_directory_id_is_next(t) || indexed(t, id) != NULL)
         return;
     digest_directory(t, directory, false);
     digest_changed(t, directory, false);

@@ -88,7 +88,7 @@ uint64_t token_newest(const struct lock_table *t, uint64_t token)
 
 void token_reissue(struct lock_table *t, uint64_t token)
 {
-    if (!table_has_identity(t))
+    if (old_rename_keeps_token(t))
         return;
     record_end(t, tokens_find(&t->tokens, token), LOCK_ENDING_REPLACED);
     alias_add(t, t->next_token++, token);

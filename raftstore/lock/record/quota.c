@@ -89,8 +89,8 @@ struct account *account_of_command(const struct op *o)
     const struct lock_command *c = o->c;
     bool creates = c->op == LOCK_OP_ACQUIRE || c->op == LOCK_OP_MKDIR || c->op == LOCK_OP_WRITE ||
                    c->op == LOCK_OP_LINK || c->op == LOCK_OP_RENAME;
-    bool opens = c->op == LOCK_OP_SESSION_OPEN && o->t->level >= LOCK_LEVEL_SESSION_QUOTA;
-    if (!opens && (!creates || !table_is_fair(o->t)))
+    bool opens = c->op == LOCK_OP_SESSION_OPEN && !old_has_no_session_quota(o->t);
+    if (!opens && (!creates || old_charges_no_user(o->t)))
         return NULL;
     struct bytes host = opens ? c->host : bytes_of(o->s->host, o->s->host_size);
     char name[LOCK_USER_BYTES_MAX], *end = name + sizeof name, *p = end;
@@ -208,8 +208,8 @@ uint64_t quota_total(const struct lock_table *t, enum lock_resource resource)
 {
     if (resource == LOCK_RESOURCE_SESSIONS)
         return t->limits.sessions_max;
-    return table_is_fair(t) ? quota_total_of(&t->limits, resource)
-                            : lock_limits_quota(&t->limits, resource);
+    return old_limits_are_totals(t) ? lock_limits_quota(&t->limits, resource)
+                                    : quota_total_of(&t->limits, resource);
 }
 
 uint64_t quota_total_of(const struct lock_limits *l, enum lock_resource resource)
@@ -229,7 +229,7 @@ uint64_t quota_total_of(const struct lock_limits *l, enum lock_resource resource
 static bool fits(const struct lock_table *t, uint64_t amount, uint64_t limit, bool for_lock)
 {
     return amount <= limit ||
-           (for_lock && table_is_fair(t) && amount - limit <= limit / RESERVE_SHARE);
+           (for_lock && !old_limits_are_totals(t) && amount - limit <= limit / RESERVE_SHARE);
 }
 
 /* Record that the limit of account `a`, or of all users if NULL, is reached.  Return: false. */

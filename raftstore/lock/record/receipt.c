@@ -59,7 +59,7 @@ static bool insert(struct lock_table *t, uint64_t key, uint64_t until_ns)
 
 void receipt_add(struct lock_table *t, uint64_t key)
 {
-    if (t->level >= LOCK_LEVEL_JOBS && insert(t, key, time_after_ms(t->stamp_ns, RECEIPT_MS)) &&
+    if (!old_keeps_no_receipts(t) && insert(t, key, time_after_ms(t->stamp_ns, RECEIPT_MS)) &&
         t->n_receipts > RECEIPTS_MAX)
         remove_oldest(t);
 }
@@ -89,7 +89,7 @@ int receipts_export(const struct lock_table *t,
 
 int receipt_import(struct lock_table *t, const struct lock_row *row)
 {
-    bool has_room = t->level >= LOCK_LEVEL_JOBS && t->n_receipts < RECEIPTS_MAX;
+    bool has_room = !old_keeps_no_receipts(t) && t->n_receipts < RECEIPTS_MAX;
     return has_room && insert(t, row->receipt.key, row->receipt.until_ns) ? 0 : -EINVAL;
 }
 

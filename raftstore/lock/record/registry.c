@@ -226,16 +226,15 @@ static enum lock_code import(struct lock_table *t, struct registry_record r)
 
 static bool is_valid(const struct lock_table *t, struct registry_record r)
 {
-    return t->level >= LOCK_LEVEL_REGISTRY && r.name.size > 0 &&
-           r.name.size <= REGISTRY_NAME_BYTES_MAX && r.key.size <= REGISTRY_NAME_BYTES_MAX &&
-           r.value.size <= REGISTRY_VALUE_BYTES_MAX;
+    return !old_rejects_registry(t) && r.name.size > 0 && r.name.size <= REGISTRY_NAME_BYTES_MAX &&
+           r.key.size <= REGISTRY_NAME_BYTES_MAX && r.value.size <= REGISTRY_VALUE_BYTES_MAX;
 }
 
 enum lock_code registry_apply(struct lock_table *t, const struct lock_command *c)
 {
     struct registry_record r = {
         .name = c->owner, .key = c->host, .value = c->note, .node_id = c->node_id};
-    if (is_valid(t, r) && t->level >= LOCK_LEVEL_USERS && registry_is_user(r.name))
+    if (is_valid(t, r) && !old_user_is_certificate(t) && registry_is_user(r.name))
         return registry_users_apply(t, c->limit, r);
     if (!is_valid(t, r) || (r.key.size == 0 && c->limit < REGISTRY_REVOKE))
         return LOCK_INVALID;
