@@ -10,16 +10,7 @@
 #include "raftstore/lock/restore.h"
 #include "raftstore/lock/view.h"
 
-#define MS       UINT64_C(1000000)
-#define SESSIONS 16
-
-struct runner {
-    struct lock_table *t;
-    uint64_t index;
-    uint64_t stamp_ms;
-    uint64_t seq[SESSIONS];
-    char words[512]; /* The line, split into words. */
-};
+#define MS UINT64_C(1000000)
 
 static const struct {
     const char *word;
@@ -36,7 +27,7 @@ static const struct {
     {"term", LOCK_OP_TERM_START},     {"node", LOCK_OP_NODE_INFO},
     {"epoch", LOCK_OP_EPOCH},         {"level", LOCK_OP_LEVEL},
     {"write", LOCK_OP_WRITE},         {"remove", LOCK_OP_REMOVE},
-    {"wait", LOCK_OP_WAIT},
+    {"wait", LOCK_OP_WAIT},           {"register", LOCK_OP_REGISTER},
 };
 
 static const struct {
@@ -65,6 +56,7 @@ static const struct {
     {"confirm", LOCK_F_CONFIRM},
     {"pin", LOCK_F_PIN},
     {"unpinned", LOCK_F_UNPINNED},
+    {"releasing", LOCK_F_RELEASE},
 };
 
 static const char *const kinds[] = {"api",   "excl",  "mkdir", "symlink",
@@ -166,6 +158,7 @@ static void set_value(struct lock_command *c, const char *name, const char *valu
         {"waiters", &c->limits.waiters_max},
         {"sessions", &c->limits.sessions_max},
         {"usersessions", &c->limits.user_sessions_max},
+        {"number", &c->session_number},
         {"target", &c->target_session},
         {"dirs", &c->limits.directories_max},
         {"files", &c->limits.files_max},
@@ -247,7 +240,7 @@ static uint32_t flag_of(const char *word)
     return 0;
 }
 
-static void set_word(struct runner *r, struct lock_command *c, char *word)
+static void set_word(struct script_runner *r, struct lock_command *c, char *word)
 {
     char *equals = strchr(word, '=');
     if (word[0] == '@') {
@@ -268,7 +261,7 @@ static void set_word(struct runner *r, struct lock_command *c, char *word)
     }
 }
 
-static void parse(struct runner *r, const char *line, struct lock_command *c)
+void script_parse(struct script_runner *r, const char *line, struct lock_command *c)
 {
     char *save = NULL;
     *c = (struct lock_command){.end = LOCK_RANGE_END, .seq = UINT64_MAX};
@@ -277,7 +270,7 @@ static void parse(struct runner *r, const char *line, struct lock_command *c)
         set_word(r, c, w);
     c->stamp_ns = r->stamp_ms * MS;
     if (c->seq == UINT64_MAX)
-        c->seq = c->session_id < SESSIONS ? ++r->seq[c->session_id] : 1;
+        c->seq = c->session_id < SCRIPT_SESSIONS ? ++r->seq[c->session_id] : 1;
 }
 
 static void put_bytes(struct buf *b, const char *before, struct bytes x)
@@ -363,7 +356,7 @@ static void put_effect(struct buf *b, const struct lock_effect *e)
         buf_printf(b, " (%s)", e->audience == LOCK_FOR_HOLDER ? "holder" : "others");
 }
 
-static char *answer(const struct lock_command *c, const struct lock_effects *e)
+char *script_reply(const struct lock_command *c, const struct lock_effects *e)
 {
     struct buf b = BUF_INIT;
     put_result(&b, &e->result);
@@ -458,16 +451,16 @@ static char *look(const struct lock_table *t, const char *line)
     return (char *)b.data;
 }
 
-static char *run_step(struct runner *r, const char *line)
+static char *run_step(struct script_runner *r, const char *line)
 {
     struct lock_command c;
     struct lock_effects e;
-    parse(r, line, &c);
+    script_parse(r, line, &c);
     lock_step(r->t, ++r->index, &c, &e);
-    return answer(&c, &e);
+    return script_reply(&c, &e);
 }
 
-static void run_line(struct runner *r, const struct script_line *line)
+static void run_line(struct script_runner *r, const struct script_line *line)
 {
     bool is_look = strncmp(line->command, "see ", 4) == 0 || strncmp(line->command, "ls ", 3) == 0;
     char *got = is_look ? look(r->t, line->command) : run_step(r, line->command);
@@ -484,7 +477,7 @@ static void run_line(struct runner *r, const struct script_line *line)
 void script_run(const struct script_line *lines, size_t n_lines)
 {
     for (int reimport = 0; reimport < 2; reimport++) {
-        struct runner r = {.t = lock_table_new()};
+        struct script_runner r = {.t = lock_table_new()};
         for (size_t i = 0; i < n_lines; i++) {
             if (reimport)
                 r.t = script_reimport(r.t);

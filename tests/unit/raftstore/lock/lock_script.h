@@ -15,6 +15,8 @@
  *
  * Pools and quotas: any | count= | subject= | files= bytes= (limits).
  *
+ * Short sessions: number= (session_number) | releasing (LOCK_F_RELEASE).
+ *
  * Pinned leases: pin | unpinned.
  *
  * Handovers and receipts: handover=adopt, detach or finish | adopter= | request=.
@@ -47,6 +49,23 @@ void script_run(const struct script_line *lines, size_t n_lines);
         static const struct script_line lines[] = {__VA_ARGS__};                                   \
         script_run(lines, sizeof lines / sizeof lines[0]);                                         \
     } while (0)
+
+#define SCRIPT_SESSIONS 16
+
+/* The state of a script.  All members except the table start at zero. */
+struct script_runner {
+    struct lock_table *t;
+    uint64_t index;
+    uint64_t stamp_ms;
+    uint64_t seq[SCRIPT_SESSIONS];
+    char words[512]; /* The line, split into words. */
+};
+
+/* Convert a line to a command, which borrows its bytes from `r` until the next call. */
+void script_parse(struct script_runner *r, const char *line, struct lock_command *c);
+
+/* Return the result and the effects of a command as text, which the caller frees. */
+char *script_reply(const struct lock_command *c, const struct lock_effects *e);
 
 /* An exported and imported copy; the table given is freed. */
 struct lock_table *script_reimport(struct lock_table *t);
