@@ -5,19 +5,23 @@
 
 The data is in tests/released/data-COMMIT.tar.xz.  Its ls.json is the release's `holdfast ls --json`.  Its files.txt,
 if the release has small files, lists the mode, link count and SHA-256 of those in state/.  Its history.json, if the
-release has a history, is `holdfast history cron --json`.  The data fixes the nodes' ports, so the case needs its own
-network namespace (tests/isolate).
+release has a history, is `holdfast history cron --json`.  If the release has users, users.json lists them, and
+logins.json has every password that was issued, including that of a user who was then removed.  The data fixes the
+nodes' ports, so the case needs its own network namespace (tests/isolate).
 """
 # seconds: 6
 # releases: each
 import hashlib
 import json
 import os
+import re
 import stat
 import tarfile
 from dataclasses import dataclass, field
 
 from cluster import Mount, check, equal, run_case
+from cluster_logins import UNKNOWN, start_gateway
+from gateway_logins import basic
 from released import is_at_least
 from restored import restore
 
@@ -58,6 +62,8 @@ ARCHIVES = {
     "b46eff4a": Contents("jobs/renamed/job1", "api/semaphore", 1798981677952536, [f"local {i}" for i in range(1, 4)],
                          {"file": b"text\n"}, ["dir"], "lease"),
     "d20b1ae9": Contents("jobs/renamed/job1", "api/semaphore", 1799068258743084, [f"local {i}" for i in range(1, 4)],
+                         {"file": b"text\n"}, ["dir"], "lease"),
+    "7c7c1413": Contents("jobs/renamed/job1", "api/semaphore", 1799181887450830, [f"local {i}" for i in range(1, 4)],
                          {"file": b"text\n"}, ["dir"], "lease"),
 }
 
@@ -138,6 +144,34 @@ def check_history(c, path):
         equal(got["gaps"], wanted["gaps"], f"node {node.id}: gaps in the history")
 
 
+def check_level(c):
+    """A cluster that has served a request is at feature level 10 or higher."""
+    level = c.cli_json("status", *PATIENT, ok=False)["level"]
+    check(level >= 10, f"the cluster serves at feature level {level}")
+
+
+def check_users(c, stored):
+    """The stored users exist, and a gateway accepts each of their passwords for exactly their paths."""
+    users = json.loads(read(os.path.join(stored, "users.json")))
+    listed = c.cli_json("user", "list", *PATIENT)
+    equal([{k: user.get(k) for k in users[0]} for user in listed], users, "the users")
+    logins = [json.loads(text) for text in re.findall(rb"\{.*?\}", read(os.path.join(stored, "logins.json")), re.S)]
+    g = start_gateway(c, "logins").wait_ready()
+
+    def acquire(user, password, path):
+        body = {"lock_id": f"{path}/login", "owner_id": user, "ttl": 60}
+        return g.call("POST", "/locks/acquire", body, basic(user, password)).status
+
+    for login in logins:
+        user, password = login["user"], login["password"]
+        exists = any(u["user"] == user for u in users)
+        for path in login["paths"]:
+            equal(acquire(user, password, path), 200 if exists else 401, f"{user} acquires below {path}")
+            equal(acquire(user, UNKNOWN, path), 401, f"{user} with a wrong password")
+        equal(acquire(user, password, "other"), 403 if exists else 401, f"{user} acquires outside its paths")
+    equal(g.process.end(), 0, "exit of the gateway")
+
+
 def use(c, contents, wanted, listing):
     """Mounts can show, renew and release the stored locks, and new tokens are higher."""
     highest = max(h["token"] for lock in wanted["locks"] for h in lock["holds"])
@@ -191,8 +225,10 @@ def main(t):
         archive.extractall(stored)
     wanted = essence(read(os.path.join(stored, "ls.json")))
     listing = read(os.path.join(stored, "files.txt")).decode().splitlines() if "files" in wanted else []
+    has_users = is_at_least(commit, "1.0.0")
 
-    c = t.cluster(0, options=["--history-age", HISTORY_AGE])
+    # A gateway reads the cluster's users only with a certificate.
+    c = t.cluster(0, options=["--history-age", HISTORY_AGE], tls=has_users)
     for number in (1, 2, 3):
         c.add_node(number, ports=(RAFT_PORT + number, CLIENT_PORT + number))
     for node in c.nodes.values():
@@ -200,9 +236,12 @@ def main(t):
     c.start()
     c.wait_digests_equal()
     compare(essence(c.cli("ls", "--json", *PATIENT).stdout), wanted, "three nodes")
+    check_level(c)
     if is_at_least(commit, "0.6.0"):
         check_history(c, os.path.join(stored, "history.json"))
     use(c, contents, wanted, listing)
+    if has_users:
+        check_users(c, stored)
     c.wait_digests_equal()
     for node in c.nodes.values():
         equal(node.process.end(), 0, f"exit of node {node.id}")
@@ -213,8 +252,11 @@ def main(t):
         equal(done.returncode, 0, f"exit of restore: {done.stderr}")
     c.start()
     compare(essence(c.cli("ls", "--json", *PATIENT).stdout), wanted, "the backup")
+    check_level(c)
     c.wait_digests_equal()
     use(c, contents, wanted, listing)
+    if has_users:
+        check_users(c, stored)
 
     use_local(c, contents, os.path.join(stored, "local"))
 
