@@ -1,40 +1,40 @@
 #!/usr/bin/python3
-"""A backup archive of 0.5.0 restores its files, certificates and revocations on a reinstalled host."""
+"""A backup archive of 0.5.0 restores its files, CA, certificates and revocations on a newly installed host.
+
+tests/released/data-510a2547-host.tar.xz has what these commands of 0.5.0 left in root's home on the host "a":
+
+    holdfast cluster create && mkdir -m 750 /locks/dir && echo text >/locks/dir/file
+    holdfast cert /etc/holdfast/ca client/kept && holdfast cert /etc/holdfast/ca client/gone
+    cp -a /etc/holdfast/ca/client-* . && holdfast cert revoke client/gone
+    holdfast acquire before --ttl 1h >token && holdfast backup save backup
+
+A preloaded library made each certificate valid 10 years earlier and 100 years longer, so that the test does not depend
+on the date.
+"""
 # seconds: 10
-# released: yes
 # sanitized: no
 import os
 
 from cluster import check, equal, run_case
-from host_backups import CA, REINSTALL, RESTORE, use
-from machines import Machines
-from released import RELEASES, programs
+from host_backups import CA, RESTORE, use
+from machines import TESTS, Machines
 from typist import Typist
 
-NAMES = ("holdfast", "holdfastd", "mount.holdfast")
+ARCHIVE = os.path.join(TESTS, "released", "data-510a2547-host.tar.xz")
 
 
 def main(t):
-    released = programs(RELEASES["0.5.0"])
     with Machines(t, ["a"]) as machines:
         typist = Typist(t, machines)
-        paths = typist.type("a", f"realpath $(command -v {' '.join(NAMES)})").split()
-        for name, path in zip(NAMES, paths):
-            old = machines["a"].copy(os.path.join(released, name), "/root")
-            typist.type("a", f"mv {path} {path}.new && mv {old} {path} && {name} --version | grep -F ' 0.5.0'")
-        typist.type("a", "holdfast cluster create && mkdir -m 750 /locks/dir && echo text >/locks/dir/file")
-        typist.type("a", f"holdfast cert {CA} client/kept && holdfast cert {CA} client/gone && "
-                         f"cp -a {CA}/client-* . && holdfast cert revoke client/gone")
-        before = int(typist.type("a", "holdfast acquire before --ttl 1h"))
-        typist.type("a", f"holdfast backup save backup && {REINSTALL}")
+        before = int(typist.type("a", f"tar -xf {machines['a'].copy(ARCHIVE, '/root')} && cat token"))
 
-        typist.type("a", " && ".join(f"mv {path}.new {path}" for path in paths))
         typist.type("a", f"holdfast backup check backup && {RESTORE} backup")
         equal(typist.type("a", "stat -c %a /locks/dir && cat /locks/dir/file"), "750\ntext\n", "the restored files")
         equal(typist.type("a", "grep ^token= /locks/before"), f"token={before}\n", "the restored lease")
         check(int(typist.type("a", "holdfast acquire after --ttl 1h")) > before, "the fencing tokens have decreased")
         typist.type("a", use("client-kept"))
         check("revoked" in typist.type("a", "! " + use("client-gone")), "the revoked key is refused for another reason")
+        typist.type("a", f"holdfast cert {CA} client/new && {use(CA + '/client-new')}")
 
 
 if __name__ == "__main__":
