@@ -53,7 +53,7 @@ jobs:
         run: apt-get update -q && apt-get install -q -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
-          fetch-depth: 0 # Tests build what was released from the history.
+          fetch-depth: 0 # Tests build the previous release from the history.
           persist-credentials: false
       - run: .ci/container
       - name: Restore the caches of the compiler and of clang-tidy

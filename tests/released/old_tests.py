@@ -1,6 +1,6 @@
-"""Adapts the end-to-end tests of earlier releases to the current programs, and makes jobs of them.
+"""Adapts the end-to-end tests of the previous release to the current programs, and makes jobs of them.
 
-`python3 -m old_tests VERSION NAME COMMAND...` runs one job and interprets its output."""
+`python3 -m old_tests NAME COMMAND...` runs one job and interprets its output."""
 import functools
 import hashlib
 import os
@@ -10,24 +10,33 @@ import signal
 import subprocess
 import sys
 import tempfile
-import tomllib
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import NoReturn
 
-import programs
 from cluster import PROGRAMS
-from released import RELEASES
+from released import PREVIOUS
 from runner.end_to_end import is_sanitized
-from runner.job import SKIPPED, TESTS, Job, declared_seconds, declares_quiet, isolated, python
+from runner.job import SKIPPED, TESTS, Job, declared_seconds, declares_quiet, isolated
 from selection import EXCLUDED, MIXED, REAL_TIME, SHORT
 
 HERE = TESTS / "released"
+UPGRADE_STEPS = HERE / "upgrade-steps"
 NODES = {"holdfastd"}
 CLIENTS = {"mount.holdfast", "holdfast", "holdfast-gateway", "holdfast-bench"}
 CURRENT = {None: NODES | CLIENTS, "nodes": CLIENTS, "clients": NODES}  # By the value of --old.
 MOUNT_RESULT = re.compile(r"^(passed|failed|skipped) +([\d.]+) s +(\S+)(?:: (.*))?\n", re.M)
 MOUNT_TOTALS = re.compile(r"^\d+ passed, (\d+) failed, \d+ skipped$", re.M)
+# Changes to the release's test harness, as (file in tests/e2e, old text, new text).  None changes what a test checks.
+HARNESS_EDITS = (
+    # The raw clients must declare a feature level, or the current programs refuse them as older than 1.0.0.
+    ("lib/wire.py", "field(4, client_host)", "field(4, client_host) + field(5, 10)"),
+    ("lib/run_entries.py", "field(2, 1) + field(7, key)", "field(2, 1) + field(5, 10) + field(7, key)"),
+    # The release's runner can select functions only by a part of their names.
+    ("fs/run", "and callable(f)", 'and callable(f) and n not in os.environ["HOLDFAST_TEST_OMIT"].split()'),
+    # Only the current build can be installed on simulated machines.  Release.arrange() links to its build.ninja.
+    ("lib/machines.py", '"-C", t.build,', '"-C", os.path.dirname(os.path.realpath(t.build + "/build.ninja")),'),
+)
 
 
 def die(message: str) -> NoReturn:
@@ -35,36 +44,24 @@ def die(message: str) -> NoReturn:
 
 
 class Release:
-    """A release's programs, and an adapted copy of its sources."""
+    """The programs of the previous release, and an adapted copy of its sources."""
 
-    def __init__(self, version: str, built: Path):
-        self.version = version
+    def __init__(self, built: Path):
         self.built = built
-        added = [TESTS / "e2e" / "lib" / name for name in ("download.py", "scheduling.py")]
-        digest = hashlib.sha256(b"".join(map(Path.read_bytes, (HERE / "substitutions.toml", *added)))).hexdigest()
-        copy = built / f"adapted-{digest[:8]}"
+        copy = built / f"adapted-{hashlib.sha256(repr(HARNESS_EDITS).encode()).hexdigest()[:8]}"
         if not copy.exists():
             with tempfile.TemporaryDirectory(dir=built) as work:
                 self.e2e = shutil.copytree(built / "source", Path(work, "new"), symlinks=True) / "tests" / "e2e"
-                for module in added:
-                    shutil.copy(module, self.e2e / "lib")
-                self.substitute()
+                self.edit_harness()
                 Path(work, "new").rename(copy)
         self.e2e = copy / "tests" / "e2e"
 
-    def substitute(self) -> None:
-        with open(HERE / "substitutions.toml", "rb") as f:
-            entries = tomllib.load(f)["substitution"]
-        for entry in entries:
-            if unknown := set(entry["releases"]) - set(RELEASES):
-                die(f"substitutions.toml names an unknown release: {', '.join(unknown)}")
-            if self.version in entry["releases"]:
-                path = self.e2e / entry["file"]
-                text = path.read_text(encoding="utf-8") if path.exists() else ""
-                if entry["old"] not in text:
-                    die(f"cannot adapt {entry['file']} of {self.version}: it does not contain {entry['old']!r}; "
-                        "correct substitutions.toml")
-                path.write_text(text.replace(entry["old"], entry["new"]), encoding="utf-8")
+    def edit_harness(self) -> None:
+        for name, old, new in HARNESS_EDITS:
+            text = (self.e2e / name).read_text(encoding="utf-8")
+            if old not in text:
+                die(f"cannot adapt {name} of {PREVIOUS}: it does not contain {old!r}; correct HARNESS_EDITS")
+            (self.e2e / name).write_text(text.replace(old, new), encoding="utf-8")
 
     def names(self) -> list[str]:
         return sorted(path.stem.removeprefix("case_") for pattern in ("**/case_*.py", "fs/fs_*.py")
@@ -75,10 +72,16 @@ class Release:
             return self.e2e / "fs" / f"{name.partition('.')[0]}.py"
         return next(self.e2e.glob(f"**/case_{name}.py"), self.e2e / f"case_{name}.py")
 
+    def functions(self, module: str) -> list[str]:
+        return re.findall(r"^def (test_\w+)", self.script(module).read_text(encoding="utf-8"), re.M)
+
+    def has(self, name: str) -> bool:
+        module, _, function = name.partition(".")
+        return self.script(name).exists() and (not function or function in self.functions(module))
+
     def python(self, *arguments: object) -> list[str]:
-        """Return the command for a script.  From 0.7.0 on, a release has a launcher that sets its module path."""
-        launcher = self.e2e.parent / "python"
-        return [str(launcher), *map(str, arguments)] if launcher.exists() else python(*arguments)
+        """Return the command that runs a script with the release's modules on its path."""
+        return [str(self.e2e.parent / "python"), *map(str, arguments)]
 
     def arrange(self, current: Path, old: str | None) -> Path:
         """Return a directory with the layout of the release's build and links to the programs under test.
@@ -120,9 +123,6 @@ class OldTest:
     build: Path
     omit: tuple[str, ...] = ()  # Test functions of the module that the job leaves out.
 
-    def text(self) -> str:
-        return self.release.script(self.name).read_text(encoding="utf-8")
-
     def command(self) -> list[str]:
         if not self.name.startswith("fs_"):
             return self.release.python(self.release.script(self.name), self.build)
@@ -131,13 +131,12 @@ class OldTest:
         return self.release.python(self.release.e2e / "fs" / "run", self.build, pattern)
 
     def job(self, current: Path) -> Job:
-        env = {"HOLDFAST_TEST_OMIT": " ".join(self.omit),  # These two are for substitutions.toml.
-               "HOLDFAST_TEST_RELEASED_BUILD": str(HERE / "build"),
+        env = {"HOLDFAST_TEST_OMIT": " ".join(self.omit),  # See HARNESS_EDITS.
                # tests/isolate hides /tmp except for the directories on PATH, and the links may lead to a build there.
                "PATH": f"{os.environ['PATH']}:{current}",
                **({"HOLDFAST_TEST_SLOW": "1"} if is_sanitized(current) else {})}
-        return Job(f"{self.release.version}/{f'old-{self.old}/' if self.old else ''}{self.name}",
-                   [str(TESTS / "python"), "-m", "old_tests", self.release.version, self.name, *self.command()],
+        return Job(f"{PREVIOUS}/{f'old-{self.old}/' if self.old else ''}{self.name}",
+                   [str(TESTS / "python"), "-m", "old_tests", self.name, *self.command()],
                    declared_seconds(self.release.script(self.name)), env=env, has_totals=True,
                    is_quiet=self.name.partition(".")[0] in quiet_tests())
 
@@ -158,10 +157,7 @@ def results_of(name: str, status: int, output: str) -> list[Result]:
     results, start = [], 0
     for found in MOUNT_RESULT.finditer(output):  # A test's output precedes its result.
         outcome, _, test, reason = found.groups()
-        text = output[start:found.start()]
-        if outcome == "skipped":  # Releases before 0.3.0 print the reason on an earlier line.
-            text = reason or text.rpartition(test + ": ")[2]
-        results.append(Result(test, outcome, text))
+        results.append(Result(test, outcome, reason or output[start:found.start()]))
         start = found.end()
     # The module itself fails if it ran nothing, was cut short, or its shared mount did not exit cleanly.
     totals = MOUNT_TOTALS.search(output, start)
@@ -170,19 +166,27 @@ def results_of(name: str, status: int, output: str) -> list[Result]:
     return results
 
 
-@functools.cache
-def read_corrected() -> dict[tuple[str, str], list[tuple[str, str]]]:
-    """Return {(release, test): [(text in its output, reason)]}."""
-    corrected: dict[tuple[str, str], list[tuple[str, str]]] = {}
-    for line in (HERE / "corrected").read_text(encoding="utf-8").splitlines():
+@dataclass
+class UpgradeStep:
+    """A line of the file upgrade-steps."""
+    test: str
+    text: str  # What the test prints when it fails because of the step.
+    description: str
+
+
+def read_upgrade_steps() -> list[UpgradeStep]:
+    steps = []
+    for number, line in enumerate(UPGRADE_STEPS.read_text(encoding="utf-8").splitlines(), 1):
         if line.strip() and not line.startswith("#"):
-            version, test, text, reason = (part.strip() for part in line.split("|", 3))
-            corrected.setdefault((version, test), []).append((text, reason))
-    return corrected
+            columns = [column.strip() for column in line.split("|", 2)]
+            if len(columns) != 3 or not all(columns):  # An empty text would excuse every failure.
+                die(f"{UPGRADE_STEPS}:{number}: a column is missing; write TEST | TEXT IN ITS OUTPUT | UPGRADE STEP")
+            steps.append(UpgradeStep(*columns))
+    return steps
 
 
-def run(version: str, name: str, command: list[str]) -> int:
-    """Run a test of a release, and print its results.  A failure that `corrected` lists counts as passed."""
+def run(name: str, command: list[str]) -> int:
+    """Run a test of the release, and print its results."""
     os.environ.pop("HOLDFAST_TEST_DIR", None)
     with tempfile.TemporaryFile("w+", errors="replace") as output:
         # The release's tests must import their own modules only.
@@ -190,13 +194,17 @@ def run(version: str, name: str, command: list[str]) -> int:
         signal.signal(signal.SIGTERM, lambda *_: process.terminate())
         status = process.wait()
         output.seek(0)
-        results = results_of(name, status, output.read())
+        return report(results_of(name, status, output.read()), read_upgrade_steps())
+
+
+def report(results: list[Result], steps: list[UpgradeStep]) -> int:
+    """Print the results, and return the exit status.  A failure that an upgrade step explains counts as passed."""
     counts = {"passed": 0, "failed": 0, "skipped": 0}
     for result in results:
-        reasons = [reason for text, reason in read_corrected().get((version, result.test), ()) if text in result.output]
-        if result.outcome == "failed" and reasons:
+        causes = [step for step in steps if step.test == result.test and step.text in result.output]
+        if result.outcome == "failed" and causes:
             result.outcome = "passed"
-            print(f"corrected {result.test}: {reasons[0]}")
+            print(f"expected failure {result.test}: {causes[0].description}")
         elif result.outcome == "skipped":
             print(f"skipped {result.test}: {' '.join(result.output.split())}")
         elif result.outcome == "failed":
@@ -206,68 +214,59 @@ def run(version: str, name: str, command: list[str]) -> int:
     return 1 if counts["failed"] else 0
 
 
-def selection(release: Release, names: list[str], old: str | None, is_short: bool) -> dict[str | None, list[str]]:
-    """Return the names of the release's tests to run, by the value of --old."""
-    if names:
-        return {old: [name for name in names if release.script(name).exists()]}
-    short = {mixed: listed.split() for mixed, listed in SHORT[release.version].items()}
+def selection(release: Release, old: str | None, is_short: bool) -> dict[str | None, list[str]]:
+    """Return the names of the release's cases and modules to run, by the value of --old."""
+    short = {mixed: listed.split() for mixed, listed in SHORT.items()}
     if is_short:
         return short
     names = release.names()
     for reason, listed in EXCLUDED.items():
-        if excluded := [name for name in names if name in listed.split()]:
-            print(f"excluded from {release.version}, because {reason}: {' '.join(excluded)}")
-            names = [name for name in names if name not in excluded]
+        print(f"excluded from {PREVIOUS}, because {reason}: {listed}")
+        names = [name for name in names if name not in listed.split()]
     if old:
         return {old: names}
     return {None: names, **{mixed: short[mixed] + MIXED.split() for mixed in ("nodes", "clients")}}
 
 
-def split(job: OldTest, short: bool) -> list[OldTest]:
-    """Give each corrected test of a module its own job: it stops halfway and leaves locks on the shared mount."""
+def split(job: OldTest, omitted: set[str], failing: set[str]) -> list[OldTest]:
+    """Leave the `omitted` tests out of a module's job, and give each `failing` test a job of its own, because it stops
+    halfway and leaves locks on the shared mount."""
     if not job.name.startswith("fs_"):
         return [job]
-    functions = re.findall(r"^def (test_\w+)", job.text(), re.M)
+    module, _, named = job.name.partition(".")
+    functions = job.release.functions(module)
 
     def alone(function: str) -> OldTest:
         return replace(job, name=f"{module}.{function}", omit=tuple(f for f in functions if f != function))
 
-    module, _, named = job.name.partition(".")
     if named:
         return [alone(named)]
-    corrected = read_corrected()
-    apart = [function for function in functions if (job.release.version, f"{module}.{function}") in corrected]
-    real_time = REAL_TIME.get(module, "").split() if short else []
-    rest = [] if apart and apart == functions else [replace(job, omit=(*apart, *real_time))]
-    return [*rest, *map(alone, apart)]
+    left_out = tuple(function for function in functions if f"{module}.{function}" in omitted | failing)
+    rest = [] if left_out and list(left_out) == functions else [replace(job, omit=left_out)]
+    return [*rest, *(alone(function) for function in left_out if f"{module}.{function}" not in omitted)]
 
 
-def jobs(current: Path, versions: list[str], names: list[str] | None = None, old: str | None = None,
-         is_short: bool = False) -> list[Job]:
-    """Return the jobs for these releases, after building them if necessary.  tests/released/old-tests describes the
+def jobs(current: Path, names: list[str] | None = None, old: str | None = None, is_short: bool = False) -> list[Job]:
+    """Return the jobs, after building the release if necessary.  `tests/released/old-tests --help` describes the
     arguments."""
-    tests, seen, unbuilt = [], set(), []
-    for version in reversed(versions):  # Newest first: its copy of an unchanged script is the one that runs.
-        command = [str(HERE / "build"), RELEASES[version]]
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
-        if done.returncode != 0:
-            unbuilt.append(Job(f"{version}/build", command))  # Reports the failure, or the reason for skipping.
-            continue
-        release = Release(version, Path(done.stdout.strip()))
-        for mixed, selected in selection(release, names or [], old, is_short).items():
-            build = release.arrange(current, mixed)
-            for test in (OldTest(release, name, mixed, build) for name in dict.fromkeys(selected)):
-                if mixed or names or is_short or test.text() not in seen:
-                    tests += split(test, is_short)
-                if not mixed:
-                    seen.add(test.text())
-    known = {name for test in tests for name in (test.name, test.name.partition(".")[0])}
-    if not unbuilt and (unknown := set(names or []) - known):
-        die(f"no selected release has a test named {', '.join(sorted(unknown))}")
-    if "terraform" in known:
-        programs.why_without("terraform", package=programs.TERRAFORM)  # Without micromamba, the case skips.
-    return [*unbuilt, *(test.job(current) for test in tests)]
+    command = [str(HERE / "build")]
+    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        return [Job(f"{PREVIOUS}/build", command)]  # Reports the failure, or the reason for skipping.
+    release = Release(Path(done.stdout.strip()))
+    failing = {step.test for step in read_upgrade_steps()}
+    listed = " ".join([*SHORT.values(), REAL_TIME, MIXED, *EXCLUDED.values()]).split()
+    for origin, named in ("selection.py", listed), (UPGRADE_STEPS.name, failing), ("the command line", names or []):
+        if unknown := sorted(name for name in named if not release.has(name)):
+            die(f"{PREVIOUS} has no test named {', '.join(unknown)}; correct {origin}")
+    omitted = set() if names else set(" ".join([*EXCLUDED.values(), REAL_TIME if is_short else ""]).split())
+    tests = []
+    for mixed, selected in ({old: names} if names else selection(release, old, is_short)).items():
+        build = release.arrange(current, mixed)
+        for name in dict.fromkeys(selected):
+            tests += split(OldTest(release, name, mixed, build), omitted, failing)
+    return [test.job(current) for test in tests]
 
 
 if __name__ == "__main__":
-    sys.exit(run(sys.argv[1], sys.argv[2], sys.argv[3:]))
+    sys.exit(run(sys.argv[1], sys.argv[2:]))

@@ -1,101 +1,55 @@
-"""Which tests of the releases old_tests.py runs.
+"""Which tests of the previous release old_tests.py runs.
 
-A name is a case ("cli" is case_cli.py) or a module of mount tests ("fs_acquire").  Tests are grouped by the
-programs that come from the release: None (no program), "nodes" or "clients".
+A name is a case ("cli" is case_cli.py), a module of mount tests ("fs_acquire") or one test of a module
+("fs_commands.test_keep").
 """
 
-# The tests of --short.  They do not depend on the speed of the machine, download nothing, and need no large package.
+# The tests of --short, by the programs that come from the release: None (no program), "nodes" or "clients".
+# They do not depend on the speed of the machine, download nothing, and need no large package.
 SHORT = {
-    "0.1.0": {
-        None: "fs_acquire fs_authority fs_commands fs_idioms fs_refused by_token cli http policy",
-        "nodes": "by_token cli http",
-        "clients": "by_token cli http",
-    },
-    "0.2.0": {
-        None: "fs_acquire fs_authority fs_commands fs_files fs_idioms fs_option_files fs_refused fs_trees "
-              "by_token cli config_files http policy state_locks trees",
-        "nodes": "by_token cli http state_locks trees",
-        "clients": "by_token cli http state_locks trees",
-    },
-    "0.3.0": {
-        None: "fs_acquire fs_authority fs_commands fs_files fs_idioms fs_only_files fs_option_files fs_own_lookup "
-              "fs_refused fs_trees grant_visibility identity_contents identity_directories identity_leases "
-              "identity_locks level_under_flock persist",
-        "nodes": "grant_visibility identity_contents identity_directories identity_leases identity_locks",
-        "clients": "grant_visibility identity_contents identity_directories identity_leases identity_locks",
-    },
-    "0.4.0": {
-        None: "fs_atomic_calls fs_deadlock fs_waiter_identity deny_above holder_hosts http_notes http_private "
-              "long_queue permissions",
-        "nodes": "holder_hosts http_notes",
-        "clients": "holder_hosts http_notes",
-    },
-    "0.5.0": {
-        None: "fs_commands fs_error_causes fs_files fs_splice http_count http_wait name_descriptors",
-        "nodes": "http_count name_descriptors",
-        "clients": "http_count name_descriptors",
-    },
-    "0.6.0": {
-        None: "fs_acquire fs_authority fs_commands fs_error_causes fs_files fs_idioms fs_lines fs_pinned_leases "
-              "fs_refused fs_run_late_loss by_token cli history http http_count http_wait mount_deadly "
-              "name_descriptors policy run_at_least",
-        "nodes": "cli history http_count name_descriptors",
-        "clients": "cli history http_count name_descriptors",
-    },
-    "0.7.0": {
-        None: "fs_acquire fs_authority fs_commands fs_error_causes fs_files fs_idioms fs_keep fs_lines fs_loss_log "
-              "fs_lost_jobs fs_pinned_leases fs_refused fs_run_late_loss fs_succession by_token cli history http "
-              "http_count http_wait mount_deadly name_descriptors policy run_at_least",
-        "nodes": "cli history http_count name_descriptors",
-        "clients": "cli history http_count name_descriptors",
-    },
-    "0.8.0": {
-        None: "fs_acquire fs_authority fs_commands fs_error_causes fs_files fs_idioms fs_keep fs_lines fs_loss_log "
-              "fs_lost_jobs fs_pinned_leases fs_refused fs_run_late_loss fs_succession fs_wait_access "
-              "fs_wait_descriptor fs_wait_mounts fs_wait_names fs_wait_queue by_token cli cli_wait_dirs history http "
-              "http_count http_wait mount_deadly name_descriptors policy run_at_least",
-        "nodes": "fs_wait_names cli history http_count name_descriptors",
-        "clients": "cli history http_count name_descriptors",
-    },
-    "0.9.0": {
-        None: "fs_acquire fs_authority fs_commands fs_error_causes fs_files fs_idioms fs_keep fs_lines fs_loss_log "
-              "fs_lost_jobs fs_pinned_leases fs_refused fs_run_late_loss fs_succession fs_try_flock fs_wait_access "
-              "fs_wait_descriptor fs_wait_mounts fs_wait_names fs_wait_queue fs_wait_release fs_wait_token by_token "
-              "cli cli_wait_dirs history http http_count http_wait mount_deadly name_descriptors policy run_at_least",
-        "nodes": "fs_wait_names cli history http_count name_descriptors",
-        "clients": "cli history http_count name_descriptors",
-    },
+    None: "fs_acquire fs_authority fs_commands fs_error_causes fs_files fs_idioms fs_lines fs_loss_log fs_lost_jobs "
+          "fs_pinned_leases fs_refused fs_run_late_loss fs_succession fs_try_flock fs_wait_access fs_wait_descriptor "
+          "fs_wait_mounts fs_wait_names fs_wait_queue fs_wait_release fs_wait_token by_token cli cli_wait_dirs history "
+          "http http_count http_wait mount_deadly name_descriptors policy run_at_least user_races",
+    "nodes": "fs_wait_names cli history http_count name_descriptors",
+    "clients": "cli history http_count name_descriptors",
 }
 
-# Tests in those modules that --short leaves out, because they race with a TTL or a sleep of less than a second.
-REAL_TIME = {
-    "fs_authority": "test_old_script_after_loss",
-    "fs_commands": "test_keep test_keep_then_release",
-    "fs_idioms": "test_mkdir_lease test_rename_kept test_waiter_and_rename",
-}
+# Tests of those modules that --short leaves out, because they race with a TTL or a sleep of less than a second.
+REAL_TIME = ("fs_authority.test_old_script_after_loss fs_commands.test_keep fs_commands.test_keep_then_release "
+             "fs_idioms.test_mkdir_lease fs_idioms.test_rename_kept fs_idioms.test_waiter_and_rename")
 
 # A full run repeats these with mixed clusters, in addition to those of SHORT.
 MIXED = "flock run"
 
-# Tests that run only when they are named.  The current version of each runs in its own tier.
+# Tests that run only when they are named.  If a test has a current version, that one runs in its own tier.
 EXCLUDED = {
-    "they test the manual or the SQL files of the release's checkout":
-        "advised_options balancers compromised_node examples fencing installed_manual manual_cluster "
-        "packaged_commands pages postgresql restore_lost_hosts run_recipes s3 scheduled_cron snippets testing_guide "
-        "works_with_jobs works_with_libraries works_with_limits works_with_services",
+    "they need a program older than 1.0.0 or a feature level below 10":
+        "break_user cert_recovery cert_revoke client_java_released descriptor_upgrade handoff_versions holders "
+        "http_all http_any identity_versions job_metrics_upgrade level level_under_flock mixed_clients mixed_mounts "
+        "mount_live_upgrade mount_old_node old_gateways stop_upgrade stored_backup tree_file_level "
+        "unused_names_upgrade upgrade user users_old_hosts wait_dir_versions fs_lock_by_path "
+        "fs_error_causes.test_holder_touches_a_descriptor_of_a_lease_below_level_2 "
+        "fs_error_causes.test_holder_writes_a_note_after_unlocking_its_latest_range_below_level_2 "
+        "fs_error_causes.test_rename_leaves_a_lock_at_its_name_after_the_removal_of_a_linked_file "
+        "fs_lease_replacement.test_lock_replaces_a_live_lease_below_level_7 "
+        "fs_lease_replacement.test_creator_learns_of_a_break_during_flock_below_level_7 "
+        "fs_lease_replacement.test_creator_does_not_share_the_name_with_its_successor_below_level_7 "
+        "fs_lease_replacement.test_creator_does_not_wait_behind_its_successor "
+        "fs_lease_replacement.test_holder_that_waits_through_another_descriptor_learns_of_the_loss_and_gets_the_lock "
+        "fs_outdated_paths.test_rename_leaves_a_waiter_through_a_removed_file_at_its_name",
+    "they act as a program older than 1.0.0, by sending a hello without a feature level":
+        "command_line garbage node_trust tls_refused tls_strangers",
+    "they test the manual or the lists of public names in the release's checkout":
+        "advised_options compromised_node examples installed_manual manual_cluster packaged_commands pages "
+        "public_name_lists public_names restore_lost_hosts run_recipes site testing_guide",
     "they install the release's own build with meson":
-        "advice ca_expired cert_origin cert_recovery cert_renewal cert_revoke cert_serials client_packages create "
-        "fleet_reboots gateway_join join join_identities join_protect mount_restart mount_unit power_cut region "
-        "region_back region_lost scheduled_timer services setup",
+        "advice ca_expired cert_origin cert_renewal cert_serials client_packages fleet_reboots gateway_join join "
+        "join_identities join_protect power_cut region region_back region_lost setup",
     "they test the dependency installer or a release script of the release's checkout":
         "deps go_module",
-    "they are the release's own compatibility tests":
-        "identity_versions mixed_mounts mount_live_upgrade mount_old_node mount_packaged stop_upgrade stored "
-        "tree_file_level upgrade wait_dir_versions",
-    "they test name grants and detached calls, two speed mechanisms that 0.4.0 removed":
-        "dir_names fs_detach fs_dir_names",
+    "the current version opens the same archives":
+        "stored",
     "they test the release's benchmark and chaos tools, or measure the machine":
-        "bench chaos_notices handoff http_load peers stall stall_rows",
-    "they depend on the markup of the web UI, which is not a stable interface":
-        "ui ui_many ui_trouble",
+        "bench chaos_notices handoff http_load stall stall_rows",
 }

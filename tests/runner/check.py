@@ -165,7 +165,7 @@ def run() -> int:
     jobs = {job.name: job for job in (*end_to_end_jobs(), *required) if job.name not in to_repeat}
     spare_cpu_s = BUDGET_CPU_S - sum(costs.get(job.name, Cost()).cpu_s for job in required)
     counts, reserved_s = plan_repetitions(list(to_repeat.values()), costs, spare_cpu_s / BUDGET_CORES)
-    # Building the earlier releases takes longer than the whole check.
+    # Building the previous release takes longer than the whole check.
     optional = jobs.keys() - {case.name for case in all_cases() if has_line(case, "# released: yes")}
     optional -= {name for name, job in jobs.items() if job.is_quiet}  # Each would occupy a core while it waits.
     selected = select({job.name for job in required}, optional, costs, reserved_s)

@@ -6,7 +6,7 @@
     tests/cases --repeat 10 restore   run a test 10 times alongside busy processes
 
 A NAME is a listed test or subject, the path of a test's script, or one function of a mount test
-(fs_commands.test_keep).  A name without its suffix selects all variants: upgrade includes upgrade-0.4.0.
+(fs_commands.test_keep).  A name without its suffix selects all variants: stored includes stored-0.4.0.
 Tests with the line "# quiet: yes" run last, at most one for each core and without busy processes.
 Exit status: 0 no test failed; 1 a test failed; 2 wrong usage or a failed build.
 """

@@ -17,7 +17,6 @@ from pathlib import Path
 import kernel_tests
 import old_tests
 from cases import TIERS, all_cases
-from released import RELEASES
 from runner.end_to_end import EndToEnd, has_line
 from runner.job import ROOT, TESTS, Job, isolated, python
 from runner.meson_queue import PROCESSORS, SLOTS, Queue
@@ -114,10 +113,9 @@ SUITES: dict[str, Callable[[], Iterable[Job]]] = {
     "lint": linters,
     "e2e": lambda: [*EndToEnd(BUILD).modules(),
                     *(Job(f"runner/{name}", [str(TESTS / "python"), "-m", f"runner.test_{name}"])
-                      for name in ("queue", "repeat", "check"))],
-    "previous-release": lambda: old_tests.jobs(BUILD, list(RELEASES)[-1:], is_short=True),
-    "released": lambda: old_tests.jobs(BUILD, list(RELEASES), is_short=True),
-    "old-tests": lambda: old_tests.jobs(BUILD, list(RELEASES)),
+                      for name in ("queue", "repeat", "check", "released"))],
+    "released": lambda: old_tests.jobs(BUILD, is_short=True),
+    "old-tests": lambda: old_tests.jobs(BUILD),
     "first": lambda: deploy("packages", "image", "tarball", "first_hour"),
     # These need the packages that `first` leaves.
     "deploy": lambda: deploy("kubernetes", "pods", "terraform", "azure", "arm64", "rpm", "workflows"),
@@ -142,12 +140,11 @@ SUITES: dict[str, Callable[[], Iterable[Job]]] = {
                          alone("coverage/report", TESTS / "coverage", "build-coverage", has_totals=False)],
 }
 # The suites that have all tests of another suite.
-SUPERSETS = {"previous-release": {"released", "old-tests"}, "released": {"old-tests"},
-             "old-kernel-short": {"old-kernel"}}
+SUPERSETS = {"released": {"old-tests"}, "old-kernel-short": {"old-kernel"}}
 
 
 def jobs_of(named: set[str]) -> list[Job]:
-    suites = named | ({"previous-release"} if "e2e" in named else set())
+    suites = named | ({"released"} if "e2e" in named else set())
     suites -= {suite for suite, supersets in SUPERSETS.items() if supersets & suites}
     jobs = []
     if "quick" in suites:
