@@ -53,7 +53,7 @@ until [ -e /run/enough ]; do sleep 0.2; done; touch /root/survived/$1.parent
 # The programs are installed already, so tools/up gets no compiler.
 UP = """mkdir -p stubs build/meson-logs; for f in tools/deps stubs/meson stubs/ninja; do ln -sf /bin/true $f; done
 echo /usr/local/bin/holdfast >build/meson-logs/install-log.txt; PATH=$PWD/stubs:$PATH tools/up"""
-UPGRADE = "cd /usr/local/sbin; cp mount.holdfast new && mv new mount.holdfast && sh /root/postinst configure 0.5.0"
+UPGRADE = "cd /usr/local/sbin; cp mount.holdfast new && mv new mount.holdfast && sh /root/postinst configure 1.0.0"
 
 
 def prepare(m):

@@ -8,7 +8,7 @@ and c are nodes.  The gateways on b and web serve HTTPS with local passwords, an
 
 tests/deploy/packages provides DIR, a Debian system with python3, iproute2 and the old packages installed.  Both sets of
 packages are in its directory /home/new/holdfast.  DIR is not modified.  The mounts have lost=, so a wrong signal ends a
-job and fails the test.  The old packages must have wait directories, which requires version 0.8.0 or later.
+job and fails the test.  The old packages must be of version 1.0.0 or later.
 """
 import contextlib
 import json
@@ -53,7 +53,7 @@ def add_local_users(first: Booted, second: Booted) -> list[str]:
     for path in (PASSWORDS, POLICY):
         second.write("/root/copy", first.read(path))
         second.run(f"cat copy >{path}")
-    second.run("systemctl restart holdfast-gateway")  # A reload of 0.9.0 needs procps, which the host lacks.
+    second.run("systemctl restart holdfast-gateway")
     return [*logins, f"hashed:{password}"]
 
 
@@ -138,7 +138,6 @@ class Site:
 
     def verify(self, step):
         self.workload.verify(f"{step} (level {self.level()})")
-        # The attempt comes from c, because version 0.9.0 throttles all logins from an address that sends wrong ones.
         for url in self.urls:
             equal(login_status(self.nodes[3], url, "shop:not-the-right-password"), 401, f"a wrong password at {url}")
 
@@ -209,7 +208,7 @@ def raise_the_level(site):
 
 
 def roll_back_a_gateway_with_cluster_users(site):
-    """A gateway can be rolled back at any level, once its own files have the logins of the cluster's users."""
+    """A gateway can be rolled back at any level, and still accepts the logins of the cluster's users."""
     web, workload = site.web, site.workload
     login = site.admin.run("holdfast user add ci --path builds").stdout.strip()
     workload.logins.append(Logins(site.admin, "cluster-logins", site.urls, [login]))
@@ -221,7 +220,6 @@ def roll_back_a_gateway_with_cluster_users(site):
     workload.initial_tokens["builds/ci"] = workload.tokens()["builds/ci"]
     site.verify("added a cluster user")
 
-    add_login_to_files(web, login)
     install(web, "old")
     site.verify("rolled back the gateway and the mount on web")
     install(web, "new")
@@ -278,7 +276,7 @@ def upgrade(hosts):
     check_reload_reaches_each_service(site)
     roll_back_and_forward(site)
     raise_the_level(site)
-    has_risen = site.level() > site.old_level  # Not if the old packages are today's under a lower version.
+    has_risen = site.level() > site.old_level  # Not if both versions have the same highest level.
     roll_back_a_gateway_with_cluster_users(site)
     if has_risen:
         check_old_node_is_rejected(site)

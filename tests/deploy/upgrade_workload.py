@@ -84,14 +84,11 @@ class History:
 
     def __init__(self, admin):
         self.admin, self.n_runs, self.tokens = admin, 0, set()
-        self.exists = succeeds(admin, "holdfast history --help")  # The old packages may predate it.
 
     def listed(self, name):
         return {record["token"] for record in query(self.admin, f"history {name} --limit 65535")["records"]}
 
     def verify(self):
-        if not self.exists:
-            return
         self.admin.run("holdfast run --at-least 10ms /locks/step -- true")
         self.admin.run("holdfast run /locks/step -- false", status=1)
         self.admin.run("flock --wait 1 /locks/queue true", status=1)

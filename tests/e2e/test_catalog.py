@@ -23,7 +23,7 @@ class Catalog(unittest.TestCase):
                          (["chaos", "close", "restore"], ["fs_commands.test_keep", "fs_flock."]))
 
     def test_name_without_suffix_selects_all_variants(self):
-        self.assertEqual(select(ENTRIES, ["upgrade"]), (sorted(f"upgrade-{v}" for v in RELEASES), []))
+        self.assertEqual(select(ENTRIES, ["stored"]), (sorted(f"stored-{v}" for v in RELEASES), []))
 
     def test_subject_includes_cases_outside_its_folder(self):
         self.assertLessEqual({"backup", "restore"}, set(select(ENTRIES, ["recovery"])[0]))

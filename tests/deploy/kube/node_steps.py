@@ -7,9 +7,9 @@ import subprocess
 from kube import workers
 from kube.control_plane import attempt, get, sh, wait_for
 from kube.mount_steps import CLAIM
-from kube.operator_tasks import (PREVIOUS, VERSION, blocks, check_out, follow, holdfast, in_worker, install,
-                                 pods, ready_uids, settle, status)
-from released import RELEASES
+from kube.operator_tasks import (VERSION, blocks, check_out, follow, holdfast, in_worker, install, pods, ready_uids,
+                                 settle, status)
+from released import PREVIOUS, RELEASES
 
 NODES = "--selector app.kubernetes.io/name=holdfast"
 

@@ -11,7 +11,6 @@ FOLDER = Path(ROOT, "packaging/kubernetes")
 OVERLAY = "packaging/kubernetes/production"
 REGISTRY = "registry.example.com"  # That of the example overlay.  No other name of the image exists.
 VERSION = re.search(r"newTag: (\S+)", (FOLDER / "image/kustomization.yaml").read_text())[1]
-PREVIOUS = "0.9.0"
 
 
 def blocks(heading, language="sh"):

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""An upgrade from 0.9.0, a rollback and a second upgrade keep the history and the metrics of every job."""
+"""An upgrade from the previous release, a rollback and a second upgrade keep every job's history and metrics."""
 # seconds: 15
 # released: yes
 import os
@@ -16,7 +16,7 @@ FAMILIES = 4  # The series of each job in job_metrics().
 def main(t: Test) -> None:
     address, names = f"127.0.0.1:{t.free_port('127.0.0.1')}", []
     new = t.cluster(1, options=("--http", address))
-    old = released.with_programs(new, released.programs(released.RELEASES["0.9.0"]))
+    old = released.with_programs(new, released.programs())
     node = released.start_node(old, new.nodes[1])
     old.wait_leader()
 

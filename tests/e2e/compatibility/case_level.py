@@ -1,14 +1,18 @@
 #!/usr/bin/python3
-"""Versions and levels as operators see them: `holdfast status`, its --check for scripts, and `holdfast cluster
-level` with --hold and --release."""
-# seconds: 10
+"""Versions and feature levels as operators see them, and the rise of old data to feature level 10.
+
+This covers `holdfast status`, its --check for scripts, and `holdfast cluster level` with --hold and --release."""
+# seconds: 30
 import json
 import os
 import re
 import subprocess
-import time
 
 from cluster import check, equal, run_case, wait_for
+from released import hold_level, stored_cluster
+
+LOWEST_LEVEL = 10  # A node serves at no lower feature level.
+NO_RISE = ("--level-wait", "1h")  # Longer than the test, so a rise cannot be the result of waiting.
 
 
 def problems(c):
@@ -40,28 +44,8 @@ def level_line(text):
     return next(line for line in text.splitlines() if line.startswith("level:"))
 
 
-def wait_until_held_by(c, numbers):
-    """Wait until the only obstacle to a higher level is an operator's hold on these nodes."""
-    def only_these():
-        reasons = status(c)["level_kept_by"]
-        return nodes_in(" ".join(reasons)) == numbers and all("operator" in reason for reason in reasons)
-    wait_for(f"the level to be held by nodes {numbers}", 60, only_these, 0.1)
-
-
 def holders(c):
     return {n["id"]: n.get("level_held") for n in c.cli_json("cluster", "level")["nodes"]}
-
-
-def held_from_the_start(t):
-    """Start a cluster that is held at feature level 0, as after an upgrade.  Each node stores the hold in a file."""
-    c = t.cluster(3, tls=True, options=["--level-wait", "1s"])
-    for node in c.nodes.values():
-        os.mkdir(node.data)
-        with open(os.path.join(node.data, "level-held"), "w"):
-            pass
-    c.start()
-    c.cli("acquire", "used", "--timeout", "60s")  # An unused cluster has no state to roll back to.
-    return c
 
 
 def programs_report_one_version(t, c):
@@ -77,12 +61,16 @@ def programs_report_one_version(t, c):
     check(lines[0].endswith("VERSION") and lines[1].endswith(version), f"the column: {lines}")
 
 
-def held_level_is_reported(c):
-    wait_until_held_by(c, [1, 2, 3])
+def new_cluster_has_the_newest_level(c):
+    wait_for("the newest level", 60, lambda: (s := status(c))["level"] == s["level_newest"], 0.1)
     s = status(c)
-    equal((s["level"], s["level_rises_ms"]), (0, 0), "level, rises")
-    line = level_line(status_text(c))
-    equal(re.findall(r"\d+", line), ["0", str(s["level_newest"]), "1", "2", "3"], f"levels and nodes in {line!r}")
+    equal((s["level_rises_ms"], s["level_kept_by"]), (0, []), "the time until a rise, and its obstacles")
+    equal(level_line(status_text(c)), f"level: {s['level']}", "the level")
+    equal(holders(c), {1: False, 2: False, 3: False}, "holders")
+
+
+def hold_is_reported(c):
+    equal(nodes_in(c.cli("cluster", "level", "--hold").stdout), [1, 2, 3], "nodes that confirm the hold")
     equal(holders(c), {1: True, 2: True, 3: True}, "holders")
     wait_for("--check to accept a held level", 60, lambda: problems(c) == (0, []), 0.1)
 
@@ -98,23 +86,11 @@ def release_names_an_unreachable_node(c):
     done = c.cli("cluster", "level", "--release", ok=False)
     equal(done.returncode, 69, f"release without one: {done.stdout}{done.stderr}")
     equal(nodes_in(done.stderr), [away.id], f"nodes in {done.stderr!r}")
-    line = level_line(c.cli("cluster", "level").stdout)
-    check(away.id in nodes_in(line), f"node {away.id} is not named as an obstacle: {line}")
     away.start()
     away.wait_ready()
-    wait_until_held_by(c, [away.id])
-    time.sleep(2)  # Twice --level-wait.  A level never falls, so one look afterwards is enough.
-    equal(status(c)["level"], 0, "level: one holder is enough")
-
-
-def level_rises_after_release(c):
-    c.cli("cluster", "level", "--release")
-    newest = status(c)["level_newest"]
-    wait_for("the level to rise", 60, lambda: status(c)["level"] == newest, 0.1)
-    equal(level_line(status_text(c)), f"level: {newest}", "the level")
+    equal(holders(c), {number: number == away.id for number in c.nodes}, "holders after the node's restart")
+    equal(nodes_in(c.cli("cluster", "level", "--release").stdout), [1, 2, 3], "nodes that confirm the release")
     equal(holders(c), {1: False, 2: False, 3: False}, "holders")
-    equal(nodes_in(c.cli("cluster", "level", "--hold").stdout), [1, 2, 3], "nodes that confirm the hold")
-    equal(holders(c), {1: True, 2: True, 3: True}, "holders")
 
 
 def lost_quorum_is_reported(c):
@@ -127,12 +103,49 @@ def lost_quorum_is_reported(c):
     check("1 of 3" in lines, f"--check does not count the voters: {lines}")
 
 
+def held_old_data_is_refused(c, level):
+    """The hold promises a rollback, which the rise to the lowest level would prevent."""
+    hold_level(c)
+    for node in [*c.nodes.values()] * 2:  # The second start would succeed if the first had raised the level.
+        check(node.start().process.wait(60) != 0, f"node {node.id} reports success")
+        message, marker = node.process.last_text(), os.path.join(node.data, "level-held")
+        check(f"feature level {level} " in message and marker in message, f"the level or remedy is missing: {message}")
+    for node in c.nodes.values():
+        os.unlink(os.path.join(node.data, "level-held"))
+
+
+def old_data_rises_immediately(c):
+    """The rise needs only a quorum, and precedes the first command.  A hold then no longer prevents a start."""
+    *quorum, late = c.nodes.values()
+    for node in quorum:
+        node.start()
+    c.cli("acquire", "first-command", "--timeout", "60s")
+    equal(c.wait_leader().wait_ready()["level"], LOWEST_LEVEL, "the level after the first command")
+    late.start()
+    c.wait_digests_equal()
+    equal(late.wait_ready()["level"], LOWEST_LEVEL, "the level of the node that started later")
+    c.cli("cluster", "level", "--hold")
+    stop(c)
+    c.start().wait_digests_equal()
+    equal(holders(c), {1: True, 2: True, 3: True}, "holders after a restart")
+
+
+def stop(c):
+    for node in c.nodes.values():
+        node.process.shut_down()
+
+
 def main(t):
-    c = held_from_the_start(t)
+    for version, level in ("0.1.0", 0), ("0.9.0", 9):
+        c = stored_cluster(t, version, NO_RISE)
+        held_old_data_is_refused(c, level)
+        old_data_rises_immediately(c)
+        stop(c)
+    c = t.cluster(3, tls=True).start()
     programs_report_one_version(t, c)
-    held_level_is_reported(c)
+    new_cluster_has_the_newest_level(c)
+    hold_is_reported(c)
     release_names_an_unreachable_node(c)
-    level_rises_after_release(c)
     for wrong in (["cluster"], ["cluster", "fly"], ["cluster", "level", "--hold", "--release"], ["ls", "--check"]):
         equal(c.cli(*wrong, ok=False).returncode, 2, f"holdfast {' '.join(wrong)}")
     lost_quorum_is_reported(c)

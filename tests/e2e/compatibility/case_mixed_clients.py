@@ -1,15 +1,14 @@
 #!/usr/bin/python3
-"""Client libraries, gateways and nodes of 0.4.0 and of the current build work together in every combination.
+"""Client libraries, gateways and nodes of the previous release and of the build work together in every combination.
 
-Wait leases need a current client, a current gateway and feature level 8.  Every other combination waits with plain
-requests.  case_clients.py describes the drivers."""
+case_clients.py describes the drivers."""
 # seconds: 25
 # released: yes
 # sanitized: no
 # quiet: yes
 import copy
+import importlib.util
 import os
-import runpy
 import signal
 from contextlib import ExitStack
 from pathlib import Path
@@ -20,7 +19,12 @@ from client_drivers import LIMIT_S, Driver, install_drivers
 from client_scenarios import SHORT_WAIT_S, run_concurrently, start_gateway, url_of
 from cluster import check, equal, run_case, wait_for
 
-OLD_VERSION, OLD_LEVEL = "0.4.0", 7
+
+def load_old_module(programs, name):
+    spec = importlib.util.spec_from_file_location(name, Path(programs).parent / f"source/tests/e2e/lib/{name}.py")
+    module = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return module
 
 
 def install_old_drivers(t, programs):
@@ -28,8 +32,9 @@ def install_old_drivers(t, programs):
     test = copy.copy(t)
     test.directory = os.path.join(t.directory, "old-clients")
     os.mkdir(test.directory)
-    module = runpy.run_path(str(Path(programs).parent / "source/tests/e2e/lib/client_drivers.py"))
-    return module["install_drivers"](test)
+    drivers = load_old_module(programs, "client_drivers")
+    drivers.java_client = load_old_module(programs, "java_client")  # The current module compiles the current client.
+    return drivers.install_drivers(test)
 
 
 def wait_queue_length(cluster, name, n):
@@ -84,14 +89,13 @@ def check_waits_survive(cluster, event, gateways, commands):
 
 
 def main(t):
-    programs = released.programs(released.RELEASES[OLD_VERSION])
+    programs = released.programs()
     old_clients, new_clients = install_old_drivers(t, programs), install_drivers(t)
     c = t.cluster(1)
     old = released.with_programs(c, programs)
     node = released.start_node(old, c.nodes[1])
     c.wait_leader()
     released.wait_newest_level(c)
-    equal(c.cli_json("status")["level"], OLD_LEVEL, "the feature level of the old node")
     old_gateway, new_gateway = start_gateway(old, "old"), start_gateway(c, "new")
 
     def check_mixed_gateways(nodes):

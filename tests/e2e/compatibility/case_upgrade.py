@@ -1,19 +1,21 @@
 #!/usr/bin/python3
-"""A cluster is upgraded one node at a time, rolled back and upgraded again, under load from programs of both versions.
-The feature level then rises under the same load.
+"""A loaded cluster of the previous release is upgraded one program at a time, rolled back and upgraded again.
 
-    case_upgrade.py BUILDDIR OLD [NEW]
+    case_upgrade.py BUILDDIR [OLD [NEW]]
 
-The test mixes nodes, mounts, gateways and CLIs of commit OLD (the runner passes each release) and of the build (or
-commit NEW).  Each client records its requests and responses, and the history is checked as in tests/chaos: tokens only
-increase, and no lock is lost or granted twice.
+Three nodes and two client hosts start with the programs of commit OLD (default: the previous release).  Each node,
+mount, gateway and CLI is then replaced with that of the build (or of commit NEW).  Some locks are held throughout.  The
+other clients record their requests and responses, and the history is checked as in tests/chaos: tokens only increase,
+and no lock is lost or granted twice.
 """
-# seconds: 40
+# seconds: 60
 # released: yes
-# releases: each
 # sanitized: no
+import fcntl
 import os
 import re
+import signal
+import subprocess
 import threading
 import time
 import urllib.request
@@ -23,8 +25,8 @@ import report
 import safety
 import seed
 from cluster import Failed, Process, check, equal, run_case, wait_for
-from gateway import Gateway
-from released import hold_level, programs, release_level, start_node, wait_newest_level, with_programs
+from gateway import LONG_TIMEOUT, Gateway
+from released import programs, release_level, start_node, wait_newest_level, with_programs
 from restored import flock, told
 
 E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
@@ -36,29 +38,68 @@ PATIENT = ("--timeout", "60s")
 FIRST_UID = 30000  # Each worker needs its own uid (tests/linear/worker.c).
 
 
-class Load:
-    """Clients of both versions that lock, renew and release, and write their history."""
+class Host:
+    """A client host with two mounts, a gateway and a CLI, whose programs can be replaced one at a time."""
 
-    def __init__(self, t, versions):
+    def __init__(self, name, versions):
+        self.name = name
+        self.versions = versions
+        self.directory = os.path.join(versions["old"].test.directory, f"programs-{name}")
+        os.mkdir(self.directory)
+        for program in "mount.holdfast", "holdfast-gateway", "holdfast":
+            self.install(program, "old")
+        self.c = with_programs(versions["old"], self.directory)
+        options = f"session_ttl=10m,timeout=60s,host={name}"
+        self.loaded_mount = self.c.mount(name, options=f"ttl={TTL_MS}ms,{options}")
+        self.kept_mount = self.c.mount(f"kept-{name}", options=f"ttl=10m,{options}")
+        self.gateway = Gateway(self.c, name, ("--no-auth", *LONG_TIMEOUT)).wait_ready()
+
+    def install(self, program, word):
+        path = os.path.join(self.directory, program)
+        # If this process wrote the copy, a child of another thread could inherit the descriptor and cause ETXTBSY.
+        subprocess.run(["cp", self.versions[word].test.program(program), path + ".new"], check=True)
+        os.replace(path + ".new", path)
+        return path
+
+    def replace_mounts(self, word):
+        path = self.install("mount.holdfast", word)
+        for mount in self.loaded_mount, self.kept_mount:
+            restarts = int(mount.read(".holdfast/status")["restarts"])
+            mount.process.signal(signal.SIGUSR2)
+            wait_for(f"{mount.dir} to restart", 60, lambda: int(mount.read(".holdfast/status")["restarts"]) > restarts)
+            check(os.path.samefile(f"/proc/{mount.daemon()}/exe", path), f"{mount.dir} runs the replaced program")
+
+    def replace_gateway(self, word):
+        self.install("holdfast-gateway", word)
+        equal(self.gateway.process.end(), 0, f"exit of the gateway on {self.name} after SIGTERM")
+        self.gateway.start().wait_ready()
+
+    def replace_cli(self, word):
+        self.install("holdfast", word)
+
+
+class Load:
+    """Clients on each host that lock, renew and release, and write their history."""
+
+    def __init__(self, t, hosts):
         self.directory = os.path.join(t.directory, "history")
         os.mkdir(self.directory)
         self.events = history.Writer(os.path.join(self.directory, "events.hist"), time.monotonic_ns)
-        self.versions = versions
+        self.hosts = hosts
         self.processes = []
         self.stopping = threading.Event()
         self.error = None
-        mounts = {word: c.mounts[word] for word, c in versions.items()}
+        mounts = [host.loaded_mount for host in hosts]
         for style, n in LOCKS.items():
             for i in range(n):
-                os.mkdir(mounts["old"].path(f"{style}{i}"))
-                os.chmod(mounts["old"].path(f"{style}{i}"), 0o777)
+                os.mkdir(mounts[0].path(f"{style}{i}"))
+                os.chmod(mounts[0].path(f"{style}{i}"), 0o777)
         for i, (mount, style) in enumerate((m, s) for m in mounts for s in ("oexcl", "flock", "oexcl", "flock")):
-            self.start(t, f"worker{i}", t.program("linear_worker"), mounts[mount].dir, style, LOCKS[style], TTL_MS,
+            self.start(t, f"worker{i}", t.program("linear_worker"), mount.dir, style, LOCKS[style], TTL_MS,
                        seed.SEED + i, FIRST_UID + i, self.log(f"worker{i}"), RATE)
-        gateways = [Gateway(c, word).wait_ready() for word, c in versions.items()]
         self.start(t, "http", os.path.join(E2E, "..", "linear", "http_client.py"), "--gateways",
-                   ",".join(f"127.0.0.1:{g.port}" for g in gateways), "--name", "h", "--clients", 2, "--locks",
-                   ",".join(f"{s}{i}/key" for s, n in LOCKS.items() for i in range(n)), "--ttl", TTL_MS,
+                   ",".join(f"127.0.0.1:{host.gateway.port}" for host in hosts), "--name", "h", "--clients", 2,
+                   "--locks", ",".join(f"{s}{i}/key" for s, n in LOCKS.items() for i in range(n)), "--ttl", TTL_MS,
                    "--seed", seed.SEED, "--log", self.log("http"))
         self.thread = threading.Thread(target=self.command_lines, daemon=True)
         self.thread.start()
@@ -70,7 +111,7 @@ class Load:
         self.processes.append(Process(t, name, [str(a) for a in argv]))
 
     def command_lines(self):
-        """Act as one owner that alternates between the CLIs of both versions."""
+        """Act as one owner that alternates between the CLIs of the hosts."""
         writer = history.Writer(self.log("cli"), time.monotonic_ns)
         rng = seed.rng("cli")
 
@@ -78,7 +119,7 @@ class Load:
             # To the checker, "http" means that the client chooses its owner name and that undelivered grants are
             # released.
             n = writer.invoke("cli", what, lock, by="http", **keys)
-            done = rng.choice(list(self.versions.values())).cli(what, lock, "--owner", "cli", *options, ok=False)
+            done = rng.choice(self.hosts).c.cli(what, lock, "--owner", "cli", *options, ok=False)
             if done.returncode == 0:
                 token = done.stdout.strip() if what == "acquire" else None
                 writer.answer("cli", n, "ok", token=token)
@@ -99,13 +140,17 @@ class Load:
         except Exception as e:  # pylint: disable=broad-except
             self.error = e
 
-    def has_grants(self):
-        """Return whether every locking style has been granted a lock.  An empty history would pass the checker."""
-        granted = [op for op in history.read(self.directory).ops if op.kind == "acquire" and op.outcome == "ok"]
-        return {op.by for op in granted} >= set(LOCKS) and any(op.client == "cli" for op in granted)
+    def wait_for_grants(self):
+        """Wait until every locking style is granted a lock again.  Stalled clients would pass the checker."""
+        since = time.monotonic_ns()
+
+        def has_grants():
+            granted = [op for op in history.read(self.directory).ops
+                       if op.kind == "acquire" and op.outcome == "ok" and op.inv > since]
+            return {op.by for op in granted} >= set(LOCKS) and any(op.client == "cli" for op in granted)
+        wait_for("a grant in every locking style", 120, has_grants, 1)
 
     def finish(self):
-        wait_for("a grant in every locking style", 60, self.has_grants, 1)
         self.stopping.set()
         for p in self.processes:
             p.signal(15)
@@ -124,21 +169,29 @@ class Load:
 
 
 class Kept:
-    """Locks that programs of both versions hold from the beginning to the end."""
+    """Locks that the old programs of each host acquire, and that are held until the end."""
 
-    def __init__(self, versions):
+    def __init__(self, t, versions, hosts):
         self.versions = versions
+        self.hosts = hosts
         self.files = {}
-        for word, c in versions.items():
-            mount = c.mount(f"kept-{word}", options=f"ttl=10m,session_ttl=10m,timeout=60s,host=kept-{word}")
-            lease = f"kept/lease-{word}"
-            os.makedirs(mount.path("kept"), exist_ok=True)
-            self.files[lease] = mount.acquire(lease)
-            self.files[f"kept/flock-{word}"] = flock(mount, f"kept/flock-{word}")
-            c.cli("acquire", f"kept/cli-{word}", "--ttl", "10m", "--owner", word, *PATIENT)
-            c.cli("acquire", "kept/pool", "--limit", 2, "--ttl", "10m", "--owner", word, *PATIENT)
+        self.jobs = []
+        self.stop_file = os.path.join(t.directory, "stop-jobs")
+        os.mkdir(hosts[0].kept_mount.path("kept"))
+        for host in hosts:
+            name, c, mount = host.name, host.c, host.kept_mount
+            self.files[f"kept/lease-{name}"] = mount.acquire(f"kept/lease-{name}")
+            self.files[f"kept/flock-{name}"] = flock(mount, f"kept/flock-{name}")
+            c.cli("acquire", f"kept/cli-{name}", "--ttl", "10m", "--owner", name, *PATIENT)
+            c.cli("acquire", "kept/pool", "--limit", 2, "--ttl", "10m", "--owner", name, *PATIENT)
+            equal(host.gateway.acquire(f"kept/http-{name}", name).status, 200, "the status of an acquire")
+            # The job outlasts its TTL, so it depends on renewals through the replaced mount.
+            self.jobs.append(Process(t, f"run-{name}", [
+                c.test.program("holdfast"), "run", "--ttl", "30s", *PATIENT, mount.path(f"kept/run-{name}"), "--",
+                "sh", "-c", 'echo started; until [ -e "$0" ]; do sleep 1; done', self.stop_file]))
+        wait_for("the jobs to start", 60, lambda: all("started" in job.text() for job in self.jobs))
         self.held = self.seen(versions["old"])
-        equal(len(self.held), 7, f"locks that are held ({self.held})")
+        equal(len(self.held), 5 * len(hosts) + 1, f"locks that are held ({self.held})")
 
     @staticmethod
     def seen(c):
@@ -153,6 +206,24 @@ class Kept:
             equal(c.cli_json("status", ok=False)["digests_differ"], False, f"digests_differ, by the {word} status")
         for name, fd in self.files.items():
             check(not told(fd), f"the holder of {name} was notified of a lost lock")
+        for host, rival in zip(self.hosts, reversed(self.hosts)):
+            check(rival.kept_mount.try_acquire(f"kept/lease-{host.name}") is None, f"{rival.name} got a held lease")
+            equal(rival.gateway.acquire(f"kept/flock-{host.name}", "rival").status, 409, "acquire of a held flock")
+        equal([job.name for job in self.jobs if not job.alive()], [], "jobs that have exited")
+
+    def release(self):
+        """The new programs release each lock for the holder that acquired it with the old ones."""
+        with open(self.stop_file, "w", encoding="utf-8"):
+            pass
+        for job in self.jobs:
+            equal(job.wait(60), 0, f"exit of {job.name}")
+        for host in self.hosts:
+            fcntl.flock(self.files[f"kept/flock-{host.name}"], fcntl.LOCK_UN)
+            os.unlink(host.kept_mount.path(f"kept/lease-{host.name}"))
+            for lock in f"kept/cli-{host.name}", "kept/pool":
+                host.c.cli("release", lock, "--owner", host.name, *PATIENT)
+            equal(host.gateway.release(f"kept/http-{host.name}", host.name).status, 200, "the status of a release")
+        wait_for("all kept locks to be free", 60, lambda: not self.seen(self.versions["new"]), 0.1)
 
 
 class Steps:
@@ -178,8 +249,7 @@ class Steps:
         last = max(other.wait_ready()["last_index"] for other in others)
         wait_for("logs that begin later than the node's", 60,
                  lambda: all(other.wait_ready()["first_index"] > last + 1 for other in others))
-        level_wait = ["--level-wait", "100ms"] if word == "new" else []  # 0.1.0 does not have this option.
-        start_node(self.versions[word], node, ["--http", self.metrics_address[number], *level_wait])
+        start_node(self.versions[word], node, ["--http", self.metrics_address[number], "--level-wait", "100ms"])
         self.word[number] = word
 
         def follows():
@@ -215,47 +285,63 @@ class Steps:
         except Failed as e:
             self.wrong.append(f"{when}: {e}")
 
-    def all_to(self, word, order):
+    def nodes_to(self, word, order):
         """Replace one node at a time.  Each replaced node leads, followed by a node of the other version."""
         for i, number in enumerate(order):
             self.replace(number, word)
             self.lead(number)
             if i + 1 < len(order):
                 self.lead(order[-1])
+        self.load.wait_for_grants()
+
+    def hosts_to(self, word, *hosts):
+        """Replace one program at a time on each host."""
+        for host in hosts:
+            for what, replace in (("mounts", host.replace_mounts), ("gateway", host.replace_gateway),
+                                  ("CLI", host.replace_cli)):
+                text = f"{host.name} gets the {word} {what}"
+                self.load.events.fault("begin", "replace", text)
+                replace(word)
+                self.load.events.fault("end", "replace", text)
+                self.verify(text)
+        self.load.wait_for_grants()
 
 
 def main(t):
     t.need_root()
     t.need_fuse()
-    check(t.arguments, "missing argument OLD: the commit to upgrade from")
     c = t.cluster(3, options=["--snapshot-log-bytes", LOG_BYTES])
-    versions = {"old": with_programs(c, programs(t.arguments[0]))}
+    versions = {"old": with_programs(c, programs(*t.arguments[:1]))}
     versions["new"] = with_programs(c, programs(t.arguments[1])) if t.arguments[1:] else c
     for node in c.nodes.values():
         start_node(versions["old"], node)
     c.wait_leader()
-    for word, version in versions.items():
-        version.mount(word, options=f"ttl={TTL_MS}ms,session_ttl=10m,timeout=60s,host={word}")
-    kept = Kept(versions)
-    load = Load(t, versions)
+    hosts = a, b = [Host(name, versions) for name in "ab"]
+    kept = Kept(t, versions, hosts)
+    load = Load(t, hosts)
     steps = Steps(versions, load, kept)
 
     try:
-        hold_level(c)
+        versions["old"].cli("cluster", "level", "--hold")
         steps.lead(1)
         began = time.monotonic_ns()
         steps.replace(1, "old")  # Baseline: a leader restart without an upgrade.
         usual = time.monotonic_ns()
-        steps.all_to("new", (3, 2, 1))
-        steps.all_to("old", (2, 1, 3))
-        steps.all_to("new", (1, 3, 2))
+        steps.nodes_to("new", (3, 2, 1))
+        steps.hosts_to("new", a, b)
+        steps.nodes_to("old", (2, 1, 3))  # The new clients now work with old nodes.
+        steps.hosts_to("old", a, b)
+        steps.hosts_to("new", a)  # Clients of both versions now compete.
+        steps.nodes_to("new", (1, 3, 2))
         ended = time.monotonic_ns()
         release_level(c)
         wait_newest_level(versions["new"])
-        steps.verify("after the feature level rose")
-        steps.replace(1, "new")  # The node installs a snapshot of the new level.
+        steps.verify("after the hold on the feature level was released")
+        steps.replace(1, "new")  # The node installs a snapshot of the newest level.
         steps.lead(1)
+        steps.hosts_to("new", b)
         load.finish()
+        kept.release()
     except BaseException:
         load.kill()
         print("\n".join(steps.wrong + report.judge(history.read(load.directory))[1][:60]))

@@ -23,7 +23,7 @@ class Case:
         return [sys.executable, self.path, build, *self.arguments]
 
     def matches(self, name: str) -> bool:
-        """A name without its suffix selects all variants: "upgrade" selects upgrade-0.1.0 and upgrade-0.2.0."""
+        """A name without its suffix selects all variants: "stored" selects stored-0.1.0 and stored-0.2.0."""
         return name in (self.name, self.name.partition("-")[0])
 
 

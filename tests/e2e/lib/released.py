@@ -1,11 +1,14 @@
-"""Programs of several versions on one cluster, for the cases about upgrades."""
+"""The programs of the previous release and the stored data of all releases, for the cases about upgrades."""
 import copy
 import os
 import subprocess
+import tarfile
 
 from cluster import Failed, Skip, wait_for
 
-BUILD = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "released", "build")
+DIRECTORY = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "released")
+BUILD = os.path.join(DIRECTORY, "build")
+STORED_RAFT_PORT, STORED_CLIENT_PORT = 28000, 28100  # Plus the node's id.  The archives fix these ports.
 # Oldest first.  Each release has an archive of its data in tests/released, which must always open.
 RELEASES = {"0.1.0": "c93f7a8", "0.2.0": "b36d88d", "0.3.0": "18e359e8", "0.4.0": "49b1d49b", "0.5.0": "510a2547",
             "0.6.0": "7b647ed9", "0.7.0": "def8b454", "0.8.0": "b46eff4a", "0.9.0": "d20b1ae9",
@@ -44,9 +47,21 @@ def start_node(cluster, node, options=()):
     return node.start(options=options)
 
 
+def stored_cluster(t, version, options=()):
+    """Return a stopped cluster of three nodes with the data that a release has stored."""
+    stored = os.path.join(t.directory, f"stored-{version}")
+    with tarfile.open(os.path.join(DIRECTORY, f"data-{RELEASES[version]}.tar.xz")) as archive:
+        archive.extractall(stored)
+    c = t.cluster(0, options=options)
+    for number in (1, 2, 3):
+        node = c.add_node(number, ports=(STORED_RAFT_PORT + number, STORED_CLIENT_PORT + number))
+        node.data = os.path.join(stored, f"node{number}")
+    return c
+
+
 def hold_level(cluster):
-    """Hold the cluster's feature level so that its nodes can be rolled back.  For nodes that predate feature levels,
-    record the hold in the data directory, where the upgraded node finds it."""
+    """Hold the cluster's feature level so that its nodes can be rolled back.  This records the hold in each data
+    directory, as `cluster level --hold` does, and takes effect when the node next starts."""
     for node in cluster.nodes.values():
         with open(os.path.join(node.data, "level-held"), "w", encoding="utf-8"):
             pass
