@@ -1,10 +1,13 @@
 #!/usr/bin/python3
-"""A cluster from 0.3.0 gets its records by upgrading, and keeps them through rotation, restore and expiry."""
+"""A cluster from 0.3.0 gets its records by upgrading, and keeps them through rotation, restore and expiry.
+
+tests/released/hosts-18e359e8.tar.xz has the files of four stopped hosts that 0.3.0 has set up: `cluster create` on a,
+`cluster join` on the others, and `holdfast cert /etc/holdfast/ca client/ann` on b.  That build differed from the
+release only in issuing certificates for 100 years, so that the archive does not expire.  Its keys protect nothing else.
+"""
 # seconds: 60
 # sanitized: no
-# released: yes
 import os
-import shutil
 
 import released
 from cluster import check, equal, run_case, wait_for
@@ -14,14 +17,7 @@ from typist import Typist, commands
 
 NODES = ("a", "b", "c")
 HOSTS = (*NODES, "web1")
-PROGRAMS = {"holdfast": "/usr/local/bin", "holdfastd": "/usr/local/sbin"}
-
-
-def install(typist, path_of):
-    for host in HOSTS:
-        for name, directory in PROGRAMS.items():
-            target = f"{typist.machines[host].root}{directory}/{name}"
-            os.rename(shutil.copy(path_of(name), target + ".new"), target)
+ARCHIVE = os.path.join(released.DIRECTORY, f"hosts-{released.RELEASES['0.3.0']}.tar.xz")
 
 
 def renew_all(typist):
@@ -41,14 +37,18 @@ def check_revoked(typist, directory):
     typist.type("b", f"until {use(directory)} --timeout 2s 2>&1 | grep revoked; do sleep 0.1; done")
 
 
-def upgrade_records_known_certificates(t, typist):
-    install(typist, t.program)
+def start_with_the_stored_files(typist):
+    for host in HOSTS:  # tar runs on the host, whose users own some of the files.
+        typist.type(host, f"tar -C / --strip-components=1 -xpf {typist.machines[host].copy(ARCHIVE, '/root')} {host}")
     for host in NODES:
-        typist.type(host, "systemctl restart holdfastd")
+        typist.type(host, "systemctl start holdfastd")
     for host in HOSTS:
-        typist.type(host, "systemctl stop holdfast-renew")
+        typist.type(host, "systemctl start holdfast-mount@locks")
+
+
+def upgrade_records_known_certificates(typist):
     typist.type("b", "cp -a /etc/holdfast/ca offline && holdfast cert offline client/offline")
-    typist.type("b", "until holdfast cert revoke --force client/unused; do sleep 0.2; done")  # Needs level 7.
+    typist.type("b", "until holdfast cert revoke --force client/unused; do sleep 0.2; done")  # Needs a leader.
     typist.type("b", "holdfast --tls offline/client-offline cert renew")
     names = ["node/1", "node/2", "node/3", "client/root@a", "client/ann", *(f"mount/{host}" for host in HOSTS)]
     for _ in range(2):  # The second pass would import what the first one copies to the CA directory.
@@ -112,16 +112,10 @@ def expired_cluster_recovers_without_quorum(typist):
 
 
 def main(t):
-    old = released.programs(released.RELEASES["0.3.0"])
     with Machines(t, list(HOSTS)) as machines:
         typist = Typist(t, machines)
-        install(typist, lambda name: os.path.join(old, name))
-        for_nodes, for_mounts = commands(typist.type("a", "holdfast cluster create"))
-        for host in HOSTS[1:]:
-            typist.type(host, for_nodes if host in NODES else for_mounts)
-        typist.type("a", "systemctl stop holdfast-invitations")
-        typist.type("b", f"holdfast cert {CA} client/ann")
-        upgrade_records_known_certificates(t, typist)
+        start_with_the_stored_files(typist)
+        upgrade_records_known_certificates(typist)
         revoke_and_rotate(typist)
         revoked_name_can_be_reissued(typist)
         revocation_survives_restore(typist)

@@ -1,7 +1,6 @@
 #!/usr/bin/python3
-"""`break --user` breaks all holds of one user and none of another, also with the previous release's nodes."""
+"""`break --user` breaks all holds of one user and none of another, also of holds that record no user."""
 # seconds: 4
-# released: yes
 import released
 from cluster import check, equal, run_case
 from gateway import LONG_TIMEOUT, Gateway
@@ -50,7 +49,7 @@ def check_http_users(t, c):
     equal(held(c), ["disguised", "similar"], "the remaining locks")
 
 
-def check_local_users(c, reports_users):
+def check_local_users(c):
     with c.nodes[1].connect() as web1, c.nodes[1].connect() as web2:
         web1.open_session(host="web1")
         token = acquire(web1, ["local/moved"], "job", 1000)
@@ -63,21 +62,30 @@ def check_local_users(c, reports_users):
         equal(web2.command("renew", ["local/moved"], f8=token)["code"], "ok", "renew from another host")
 
         equal(broken(c, "web2:1000"), ["local/namesake"], "the holds of web2:1000")
-        equal(broken(c, "web1:1000"), ["local/bound", *["local/moved"] * reports_users], "the holds of web1:1000")
+        equal(broken(c, "web1:1000"), ["local/bound", "local/moved"], "the holds of web1:1000")
         check("local/colleague" in held(c), "the hold of web1:10000 was broken")
-        if not reports_users:
-            check("skipping 1 lease" in refused(c, 66, "--user", "web2:1000", "--yes").stderr, "the warning")
+
+
+def check_stored_holds_without_a_user(t):
+    """Holds from below feature level 5 record no user, so `break` infers it from their host, uid and owner."""
+    c = released.stored_cluster(t, "0.1.0").start()
+    mine = [lock["path"] for lock in c.cli_json("ls", "--timeout", "60s")["locks"]
+            if lock["holds"][0]["owner"].startswith("fixture/")]
+    moved, *others = mine
+    with c.wait_leader().connect() as web2:
+        web2.open_session(host="web2")
+        equal(web2.command("renew", [moved], f8=web2.tokens(moved)[0])["code"], "ok", "renew from another host")
+        check("skipping 1 lease" in refused(c, 66, "--user", "web2:0", "--yes").stderr, "the warning")
+        refused(c, 66, "--user", "fixture:1", "--yes")
+        equal(broken(c, "fixture:0"), sorted(others), "the holds of fixture:0")
+        check(moved in held(c), "a lease whose user is unknown was broken")
 
 
 def main(t):
-    for is_current in True, False:
-        c = t.cluster(1)
-        nodes = c if is_current else released.with_programs(c, released.programs(released.RELEASES["0.9.0"]))
-        c.nodes[1].data += "-current" * is_current
-        released.start_node(nodes, c.nodes[1])
-        c.wait_files()
-        check_http_users(t, c)
-        check_local_users(c, reports_users=is_current)
+    c = t.cluster(1).start()
+    check_http_users(t, c)
+    check_local_users(c)
+    check_stored_holds_without_a_user(t)
 
 
 if __name__ == "__main__":
