@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """POST /locks/acquire-all, the `repeated` member of acquire responses, null members, and GET /."""
 # seconds: 10
-# released: yes
 from urllib.parse import urljoin
 
 import gateway_logins
@@ -9,7 +8,6 @@ from cluster import check, equal, run_case, wait_for
 from gateway import PATIENT, Gateway, problem, read_answer, request
 from http_queues import SECONDS, body, holders, wait_queued
 from leader import STABLE_LEADER
-from released import RELEASES, programs, with_programs
 from wire import decode, one
 
 
@@ -32,13 +30,6 @@ def receive(s):
 def tokens(response):
     equal(response.status, 200, f"acquire-all: {response}")
     return {lock["lock_id"]: lock["token"] for lock in response.json["locks"]}
-
-
-def wait_level(g):
-    """Wait until the gateway knows that the cluster supports acquire-all."""
-    # The query keeps the connection busy, so the gateway cannot rely on the ping of an idle connection.
-    wait_for("feature level 6", SECONDS, lambda: g.get("/locks/level") and take(g, ["level"], "me").status == 200)
-    g.release("level", "me")
 
 
 def all_or_none(g, h):
@@ -210,19 +201,6 @@ def shutdown_fails_waiters_with_503(g, h):
     wait_queued(g, ["stop/b"], 0)
 
 
-def old_nodes_do_not_support_acquire_all(t):
-    """Nodes of 0.2.0 cannot serve acquire-all and do not report whether a grant is new."""
-    c = t.cluster(1)
-    node = c.nodes[1]
-    node.data += "-old"
-    node.cluster = with_programs(c, programs(RELEASES["0.2.0"]))
-    g = Gateway(c.start(), "old", PATIENT).wait_ready()
-    equal(["repeated" in g.acquire("one", "me").json for _ in range(2)], [False, False], "repeated is absent")
-    refused = problem(take(g, ["a", "b"], "me"), 400, "bad-request", "acquire-all")
-    check("feature level 6" in refused["detail"], f"the error names the level: {refused}")
-    equal(holders(g, ["a", "b"]), {}, "holders after a refusal")
-
-
 def second_upgrade_is_a_deadlock(g, h):
     for number, sizes in enumerate(((2, 2), (1, 2), (2, 1))):
         name = f"upgrade/{number}"
@@ -241,8 +219,6 @@ def main(t):
     c.wait_leader()
     options = (*PATIENT, "--rate-subject", "1000000", "--rate-owner", "1000000")
     g, h = (Gateway(c, name, options).wait_ready() for name in ("1", "2"))
-    for gateway in (g, h):
-        wait_level(gateway)
     for test in (all_or_none, already_held, waiter_acquires_nothing_early, repeated, second_upgrade_is_a_deadlock,
                  shutdown_fails_waiters_with_503):
         test(g, h)
@@ -253,7 +229,6 @@ def main(t):
     each_name_is_authorized_and_rate_limited(t, c)
     equal(g.process.end(), 0, "exit status")
     retry_returns_the_first_result(c)
-    old_nodes_do_not_support_acquire_all(t)
 
 
 if __name__ == "__main__":

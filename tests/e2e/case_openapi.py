@@ -54,7 +54,6 @@ def main(t):
     case_http.lists(g)
     case_http.web_pages(g)
     case_http_trees.all_of_it(g, g)
-    case_http_all.wait_level(g)
     case_http_all.all_or_none(g, g)
     case_http_all.already_held(g, g)
     case_http_all.repeated(g, g)

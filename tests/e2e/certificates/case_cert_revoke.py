@@ -127,18 +127,6 @@ def rotation_moves_only_recorded_and_kept_keys(typist):
         equal(listed(typist, node), listed(typist, "a"), f"list on {node}")
 
 
-def older_level_rotates_with_a_warning(typist):
-    typist.type("d", """holdfast cluster create && systemctl stop holdfast-renew holdfast-mount@locks holdfastd &&
-        rm -r /var/lib/holdfast/node/* /etc/holdfast/tls*/renewal.json && touch /var/lib/holdfast/node/level-held &&
-        sed -i '/^join$/d' /etc/holdfast/node.conf && systemctl start holdfastd""")
-    typist.refused("d", "holdfast cert revoke mount/d", 1, "level 7")
-    typist.refused("d", "holdfast cert rotate --keep mount/d", 1, "level 7")
-    for step in (1, 2, 3):
-        output = typist.type("d", "holdfast cert rotate")
-        check(f"Step {step}" in output and "warning" in output, output)
-    equal({row[1] for row in listed(typist, "d")}, {"current"}, "states after the rotation")
-
-
 def main(t):
     with Machines(t, [*NODES, "d"]) as machines:
         typist = Typist(t, machines)
@@ -156,7 +144,6 @@ def main(t):
         unseen_name_is_revoked_from_outside_the_cluster(typist)
         revocation_survives_compaction_and_restart(typist)
         rotation_moves_only_recorded_and_kept_keys(typist)
-        older_level_rotates_with_a_warning(typist)
 
 
 if __name__ == "__main__":

@@ -10,7 +10,6 @@ import shutil
 import socket
 import subprocess
 
-import released
 from cluster import check, equal, run_case, wait_for
 from listed_holders import listed, on_terminal
 from screen import Screen
@@ -55,24 +54,6 @@ def running(*argv):
 
 def names(entry):
     return entry["user"], entry["program"]
-
-
-def locking_works_below_the_feature_level(c, m):
-    """Locking works without names while a node may still be rolled back."""
-    c.cli("acquire", "early")
-    equal(names(listed(c, "early")), ("", ""), "names below level 6")
-    os.close(m.acquire("early-excl"))
-    equal(names(listed(c, "early-excl")), ("", ""), "names from a mount below level 6")
-    check(re.search(r"holder +0: process \(\d+\) on web1$", c.cli("show", "early-excl").stdout, re.M), "the fallback")
-    released.release_level(c)
-    wait_for("level 6", 60, lambda: c.cli_json("status")["level"] >= 6, 0.1)
-
-    def mount_sends_names():
-        os.unlink(m.path("early-excl"))
-        os.close(m.acquire("early-excl"))
-        return listed(c, "early-excl")["user"] == "root"
-    wait_for("the mount to learn the level", 60, mount_sends_names, 0.1)
-    os.unlink(m.path("early-excl"))
 
 
 def mount_holders_are_named(t, c, m):
@@ -157,12 +138,8 @@ def main(t):
     t.need_fuse()
     os.chmod(t.directory, 0o755)
     holdfast = shutil.copy(t.program("holdfast"), t.directory)  # Other users may be unable to reach the build.
-    c = t.cluster(1, options=["--level-wait", "1s"])
-    os.makedirs(c.nodes[1].data, exist_ok=True)
-    released.hold_level(c)
-    c.start().wait_leader()
+    c = t.cluster(1).start()
     m = c.mount("a", options="allow_other,host=web1,ttl=10m,timeout=60s")
-    locking_works_below_the_feature_level(c, m)
     mount_holders_are_named(t, c, m)
     renamed_process_shows_its_new_name(t, c, m)
     cli_holders_are_named(t, c, m, holdfast)

@@ -3,7 +3,6 @@
 # seconds: 3
 import hashlib
 import json
-import os
 import subprocess
 from pathlib import Path
 
@@ -11,7 +10,6 @@ import wire
 from cluster import check, equal, run_case
 from leader import STABLE_LEADER
 from node_trust import identities
-from released import hold_level, release_level, wait_newest_level
 from wire import one
 
 USERS = 10  # Query.What
@@ -34,18 +32,6 @@ def digest_of(login):
 def valid_digests(c, name):
     with c.wait_leader().connect() as admin:
         return set(json.loads(one(admin.query(USERS), 13)).get(name, {}).get("digests", ()))
-
-
-def users_need_feature_level_10(t):
-    c = t.cluster(1, options=["--level-wait", "100ms"])
-    os.makedirs(c.nodes[1].data, exist_ok=True)
-    hold_level(c)
-    c.start()
-    for words in (["list"], ["add", "pay", "--path", "pay"], ["remove", "pay"]):
-        fails(c, 1, "feature level 10", *words)
-    release_level(c)
-    wait_newest_level(c)
-    return c
 
 
 def commands_change_one_user(c):
@@ -140,7 +126,6 @@ def access_needs_admin_and_nothing_shows_a_digest(t):
     node = c.nodes[1]
     node.data += "-tls"
     c.start()
-    wait_newest_level(c)
     logins = [c.cli("user", "add", "pay", "--path", "pay").stdout]
     only_administrators_change_users(c, ["mount/m", "gateway/g"], digest_of(logins[0]))
     policy.write_text(json.dumps({
@@ -162,7 +147,7 @@ def access_needs_admin_and_nothing_shows_a_digest(t):
 
 
 def main(t):
-    c = users_need_feature_level_10(t)
+    c = t.cluster(1).start()
     commands_change_one_user(c)
     paths_are_normalized_or_refused(c)
     merged_output_is_only_the_login(c)

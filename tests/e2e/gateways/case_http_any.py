@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """POST /locks/acquire-any: one lock of a pool over HTTP, through two gateways."""
 # seconds: 22
-import os
 import re
 import threading
 import time
@@ -192,26 +191,6 @@ def pool_of_64_works(g):
     equal([take(g, names, f"worker-{i}").json["lock_id"] for i in range(64)], names, "a pool of 64")
 
 
-def route_works_below_level_5(t):
-    """A cluster that is held below level 5 has no pool command, and the gateway still serves the route."""
-    c = t.cluster(1)
-    c.nodes[1].data += "-held"
-    os.mkdir(c.nodes[1].data)
-    with open(os.path.join(c.nodes[1].data, "level-held"), "w", encoding="utf-8"):
-        pass
-    g = Gateway(c.start(), "held", PATIENT).wait_ready()
-    equal(c.cli_json("status")["level"], 0, "level")
-    first_free_lock_is_granted(g, g)
-    retry_returns_the_same_lock(g, g)
-    retry_shares_the_waiting_request(g, g)
-    names = ["count/a", "count/b"]
-    for more in {}, {"wait_id": "w", "ticket": 1, "wait_ttl": 60}:
-        refusal = problem(take(g, names, "me", count=2, **more), 400, "bad-request", "a count below level 8")
-        equal((refusal["field"], holders(g, names)), ("count", {}), "the refused member and the holders")
-    grant = take(g, names, "me", count=1).json
-    equal(grant["locks"], [{"lock_id": names[0], "token": grant["token"]}], "a count of 1")
-
-
 def main(t):
     c = t.cluster(3, options=STABLE_LEADER).start()
     c.wait_leader()
@@ -228,7 +207,6 @@ def main(t):
     malformed_requests_are_rejected(g)
     each_name_counts_against_the_rate(c)
     pool_of_64_works(g)
-    route_works_below_level_5(t)
     check(b'requests_total{call="acquire_any",status="200"}' in g.get("/metrics").body, "metrics")
     for x in (g, h):
         equal(x.process.end(), 0, "exit status")
