@@ -125,7 +125,7 @@ def outage_costs_each_kind_of_lock(s):
     """Cluster time is paused, so the nodes learn of no loss unless its holder reports it or stays away."""
     takers = {"flock": lambda m: lock(m.path("a")), "fcntl": lambda m: lock(m.path("b"), fcntl.lockf),
               "wait": lambda m: os.open(m.path(".wait=30s/c"), os.O_RDWR), "kept": lambda m: m.acquire("d")}
-    idle, mounts = s.mount("idle", SHORT), {host: s.mount(host, SHORT + ",keep") for host in takers}
+    idle, mounts = s.mount("idle", SHORT), {host: s.mount(host, SHORT + ",autorenew") for host in takers}
     os.close(lock(idle.path("e")))
     fds = [take(mounts[host]) for host, take in takers.items()]
     job = s.job("job", "--ttl", "4s", "--grace", "1s", "--at-least", "1s", "--cluster", s.c.addresses())

@@ -25,7 +25,7 @@ if sys.argv[3] == "child":
 
 
 def mount(bench, name, options):
-    m = bench.cluster.mount(name, options=f"ttl=3s,keep,session_ttl=3s,timeout=60s,host=cut-off,{options}")
+    m = bench.cluster.mount(name, options=f"ttl=3s,autorenew,session_ttl=3s,timeout=60s,host=cut-off,{options}")
     give_service_weight(m.process.pid, m.daemon())
     return m
 

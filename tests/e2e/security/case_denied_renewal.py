@@ -52,7 +52,7 @@ class Service:
         self.holdfast = public_copy(t, t.program("holdfast"), "holdfast")
         self.direct = ["--cluster", self.c.addresses(), "--tls", self.c.tls("client/job")]
         self.m = self.c.mount("a", options="ttl=10m,timeout=60s,session_ttl=10m,allow_other")
-        self.keeper = self.c.mount("b", options=f"ttl={TTL},timeout=60s,session_ttl=10m,keep")
+        self.keeper = self.c.mount("b", options=f"ttl={TTL},timeout=60s,session_ttl=10m,autorenew")
         self.manual = self.c.mount("c", options="ttl=6s,timeout=60s,session_ttl=10m")
         os.chmod(self.m.dir, 0o777)
 

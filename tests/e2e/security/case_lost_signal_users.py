@@ -115,7 +115,7 @@ def unsignaled_lock_survives_an_outage(c):
 
 
 def supervisor_spares_other_users(c, name, options):
-    m = mount(c, name, f"{options},keep,session_ttl=5s")
+    m = mount(c, name, f"{options},autorenew,session_ttl=5s")
     foreign, own = start_services(m, "flock", "lease")
     break_mount(c, m)
     m.process.wait(60)
