@@ -64,12 +64,12 @@ def some_message(rng):
 
 
 def hello(rng):
-    return field(2, field(1, 1) + field(2, 1) + field(3, "garbage"))
+    return field(2, field(1, 1) + field(2, 1) + field(3, "garbage") + field(5, wire.LEVEL))
 
 
 def peer_hello(rng):
     return field(1, field(1, 1) + field(2, 1) + field(3, rng.getrandbits(60)) +
-                 field(4, rng.randrange(1, 9)) + field(5, rng.randrange(1, 9)))
+                 field(4, rng.randrange(1, 9)) + field(5, rng.randrange(1, 9)) + field(13, wire.LEVEL))
 
 
 def shower(rng, host, client_port, raft_port, n):
@@ -151,7 +151,7 @@ def main(t):
         equal(w.tokens(b"kept"), [token], "the lock that was held all the time")
     # A peer hello with another protocol version, and one of a node that isn't one.
     for body in (field(1, field(1, 99) + field(2, 99) + field(4, 2) + field(5, 1)),
-                 field(1, field(1, 1) + field(2, 1) + field(4, 77) + field(5, 1))):
+                 field(1, field(1, 1) + field(2, 1) + field(4, 77) + field(5, 1) + field(13, wire.LEVEL))):
         throw("127.0.0.1", c.nodes[1].raft_port, frame(body), True)
     # Many idle connections don't hinder the others.
     idle = [socket.create_connection(("127.0.0.1", c.nodes[1].client_port)) for _ in range(200)]

@@ -40,7 +40,7 @@ def peer_hello(c, directory, says, to, image):
             context_of(directory).wrap_socket(plain) as s:
         hello = b"".join(wire.field(n, v) for n, v in
                          ((1, 1), (2, 1), (4, says), (5, to), (7, int(image)),
-                          (8, "127.0.0.1:9"), (9, "127.0.0.1:9")))
+                          (8, "127.0.0.1:9"), (9, "127.0.0.1:9"), (13, wire.LEVEL)))
         hello += wire.varint(6 << 3 | 1) + struct.pack("<Q", 4711)
         body = wire.field(1, hello)
         s.sendall(struct.pack("<I", len(body)) + body)
@@ -89,7 +89,7 @@ class FakeNode:
                     s.settimeout(60)
                     s.recv(65536)
                     hello = b"".join(wire.field(n, v) for n, v in
-                                     ((1, 1), (2, 1), (3, "fake"), (4, 1), (5, 1)))
+                                     ((1, 1), (2, 1), (3, "fake"), (4, 1), (5, 1), (8, wire.LEVEL)))
                     body = wire.field(2, hello)
                     s.sendall(struct.pack("<I", len(body)) + body)
                     while s.recv(65536):

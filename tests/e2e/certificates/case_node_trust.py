@@ -85,7 +85,7 @@ def removed_node_loses_its_connections(c, leader):
     direct, tunnel = client(leader, tls), Peer(leader, 4, tls, is_tunnel=True)
     administrator = ssl.PEM_cert_to_DER_cert(Path(c.tls("client/test"), "tls.crt").read_text())
     tunnel.send(field(14, field(2, administrator)))
-    tunnel.send(field(2, field(1, 1) + field(2, 1)))
+    tunnel.send(field(2, field(1, 1) + field(2, 1) + field(5, wire.LEVEL)))
     check(2 in tunnel.receive(), "a member cannot forward a client")
     c.cli("member", "remove", "4")
     for connection in direct, tunnel:

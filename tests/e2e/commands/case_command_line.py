@@ -131,7 +131,7 @@ def is_denial(frame):
 
 def invalid_request_closes_its_connection(sh, m):
     """An invalid or unauthorized request closes only its own connection."""
-    hello = b"\x06\x00\x00\x00\x12\x04\x08\x01\x10\x01"  # Protocol version 1, without the mount's key.
+    hello = b"\x08\x00\x00\x00\x12\x06\x08\x01\x10\x01\x28\x0a"  # Protocol version 1, feature level 10, and no key.
     noise = bytearray(seed.rng("garbage").randbytes(5000))
     noise[3] |= 0x80  # With a valid frame length the mount would wait for more data.
     for data in (noise, b"\xff" * 8, b"\x04\x00\x00\x00\x08\x01\x3a\x00", hello):
@@ -164,6 +164,7 @@ class Program(wire.Client):
             os.setegid(0)
         self.buffer, self.id, self.extra, self.session_id, self.seq = b"", 0, b"", 0, 0
         hello = wire.field(1, 1) + wire.field(2, 1) + wire.field(3, "test") + wire.field(4, "elsewhere")
+        hello += wire.field(5, wire.LEVEL)
         self.send(wire.field(2, hello + wire.field(7, os.getxattr(m.dir, "user.holdfast.socket_key"))))
         self.hello = wire.decode(wire.one(self.receive(), 2))
 

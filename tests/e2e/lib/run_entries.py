@@ -6,7 +6,7 @@ import socket
 from case_run import SECONDS, Bench
 from cluster import Process, check, equal, wait_for
 from proxy import LateAnswers
-from wire import Client, decode, field, one
+from wire import LEVEL, Client, decode, field, one
 
 NOBODY = {"user": 65534, "group": 65534, "extra_groups": []}
 
@@ -84,7 +84,7 @@ class SocketClient(Client):
             self.socket.connect(path)
         finally:
             os.seteuid(0)
-        self.send(field(2, field(1, 1) + field(2, 1) + field(7, key)))
+        self.send(field(2, field(1, 1) + field(2, 1) + field(5, LEVEL) + field(7, key)))
         self.number = one(decode(one(self.receive(), 2)), 50)
 
     def open_with(self, path):

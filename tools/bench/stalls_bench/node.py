@@ -151,7 +151,8 @@ def admin(what: str, pattern: str, text: str) -> Row:
                  "REFUSED BAD_REQUEST BUSY")
 
 
-HELLO = pack("ClientFrame", hello=pack("ClientHello", version=1, version_min=1, agent="a" * 2000, host="h" * 64))
+HELLO = pack("ClientFrame", hello=pack("ClientHello", version=1, version_min=1, agent="a" * 2000, host="h" * 64,
+                                       level=wire.LEVEL))
 PING = pack("ClientFrame", id=1, ping=b"")
 GROUPS = struct.pack("<1026I", *range(1000, 2026))
 PREFIXES = [f"{WATCHED}/{i:0240}" for i in range(257)]

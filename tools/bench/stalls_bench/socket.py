@@ -28,7 +28,8 @@ class Connection(wire.Client):  # type: ignore[misc]
         self.socket.settimeout(LIMIT_S)
         self.buffer = self.extra = b""
         self.id = self.session_id = self.seq = 0
-        hello = field(1, 1) + field(2, 1) + field(7, os.getxattr(".", "user.holdfast.socket_key"))
+        hello = field(1, 1) + field(2, 1) + field(5, wire.LEVEL)
+        hello += field(7, os.getxattr(".", "user.holdfast.socket_key"))
         self.send(field(HELLO, hello + field(3, "a" * max(1, hello_size - len(hello) - 6))))
         lib.check(HELLO in self.receive(), "the mount rejects the hello")
 
