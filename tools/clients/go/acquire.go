@@ -69,16 +69,12 @@ func (c *Client) LockAny(ctx context.Context, names []string, options Options) (
 }
 
 // LockAnyN acquires count locks (at most 16) of a pool, all or none. It holds none while it waits, so
-// callers cannot deadlock. A count above 1 needs gateways and a cluster of version 0.5 or later.
+// callers cannot deadlock.
 func (c *Client) LockAnyN(ctx context.Context, names []string, count int, options Options) (*LockSet, error) {
 	if count < 1 || count > len(names) {
 		return nil, fmt.Errorf("cannot acquire %d of %q: the count must be from 1 to the number of names", count, names)
 	}
-	body := request{LockIDs: names}
-	if count > 1 { // An older gateway rejects the field.
-		body.Count = count
-	}
-	l, err := c.acquire(ctx, anyPath, body, names, options)
+	l, err := c.acquire(ctx, anyPath, request{LockIDs: names, Count: count}, names, options)
 	if err != nil {
 		return nil, fmt.Errorf("cannot acquire %d of %q: %w", count, names, err)
 	}
@@ -152,7 +148,7 @@ func (c *Client) newLease(names []string, owner string, ttl time.Duration) (*lea
 	if owner == "" { // The owner is never reused, so a delayed request cannot affect a later lock.
 		owner = id
 	}
-	l := &lease{client: c, id: id, owner: owner, ttl: ttl, earlyTTL: ttl, turn: make(chan struct{}, 1)}
+	l := &lease{client: c, id: id, owner: owner, ttl: ttl, turn: make(chan struct{}, 1)}
 	for _, name := range names {
 		l.members = append(l.members, &member{hold: request{LockID: name, OwnerID: owner}})
 	}
@@ -174,9 +170,7 @@ func (l *lease) acquire(ctx context.Context, path string, body request, options 
 	}
 	count := len(l.members)
 	if path == anyPath {
-		if count = body.Count; count == 0 {
-			count = 1
-		}
+		count = body.Count
 	}
 	var granted []*member
 	for _, m := range l.members { // The response has the order of the request.
@@ -248,10 +242,7 @@ func (l *lease) awaitGrant(ctx context.Context, path string, body request, optio
 		if !queue {
 			r, err = c.call(ctx, path, &body, end, callOptions{kind: kindAcquire, endMax: endMax})
 		} else if w, err = c.newWaiter(ctx, l.ttl); err == nil {
-			if r, err = w.wait(ctx, path, body, waitEnd, end, validityMin); err == nil && r.lacksWaitLeases() {
-				plain := body // call sets the field Wait.
-				r, err = c.call(ctx, path, &plain, end, callOptions{waitEnd: waitEnd})
-			} else if w.granted {
+			if r, err = w.wait(ctx, path, body, waitEnd, end, validityMin); w.granted {
 				l.openTicket = w
 			}
 		}
@@ -263,10 +254,6 @@ func (l *lease) awaitGrant(ctx context.Context, path string, body request, optio
 				return r, nil
 			}
 			queue = false // A long wait or a slow response used up the lease. Acquiring again renews it.
-		case body.Job != "" && r.rejects("job"):
-			// An older gateway or cluster cannot shorten a lease, so the renewals within the period use a short TTL.
-			body.Job, body.TTL, options.TTL = "", l.atLeast.Seconds(), l.atLeast
-			l.earlyTTL = clamp(clamp(l.atLeast/5, time.Second, forever), 0, clamp(l.ttl, 0, l.atLeast))
 		case r.status != http.StatusConflict, l.atLeast > 0 && now() >= waitEnd && r.Type != "" && !r.Delayed:
 			// A conflict with a problem type means that the name cannot be locked, so no other host runs the job.
 			return nil, r.err()

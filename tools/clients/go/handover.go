@@ -45,9 +45,6 @@ func (l *lease) Detach(ctx context.Context, ttl time.Duration) error {
 	}
 	err = l.renewNow(ctx, "detach", func(ctx context.Context, m *member, end time.Duration) error {
 		r, err := l.renew(ctx, m, ttl, request{Handover: "detach", Adopter: l.adopter, Note: l.note}, end)
-		if l.adopter == "" && r != nil && r.status == http.StatusBadRequest { // An older gateway or cluster.
-			return l.renewWithNote(ctx, m, ttl, end)
-		}
 		if l.adopter != "" && err != nil && (r == nil || r.retried || r.status < 400) {
 			l.inDoubt.Store(true)
 			cause := errors.New("a detach got no response, so another process may have adopted it")
@@ -103,10 +100,6 @@ func (l *lease) sendAdoption(ctx context.Context) (*response, error) {
 		switch {
 		case err != nil:
 			return nil, err
-		case body.Handover != "" && r.rejects("handover"): // The gateway or the cluster is older than 0.6.
-			if body.Handover, body.Adopter = "", ""; !r.retried {
-				l.adopter = ""
-			}
 		case r.Type == held:
 			return nil, fmt.Errorf("%w: %v", ErrBusy, r.err())
 		case r.status == http.StatusConflict:

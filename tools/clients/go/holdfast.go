@@ -24,14 +24,13 @@ import (
 )
 
 const (
-	attemptMax    = 5 * time.Second        // Longest time for one gateway to respond, in addition to a wait.
-	probeInterval = 2 * time.Second        // Interval and timeout of the readiness probes; see Client.probe.
-	cleanupTime   = time.Second            // Time allowed for releasing a lock that is probably not held.
-	renewalMax    = 10 * time.Second       // Longest interval between renewals; bounds the time to notice a break.
-	tick          = 250 * time.Millisecond // Timers stop during suspend, so the deadline is checked this often.
-	ttlMin        = 100 * time.Millisecond
-	pauseMin      = 50 * time.Millisecond
-	forever       = 50 * 365 * 24 * time.Hour // Cap on durations, so that their sums cannot overflow.
+	attemptMax  = 5 * time.Second        // Longest time for one gateway to respond, in addition to a wait.
+	cleanupTime = time.Second            // Time allowed for releasing a lock that is probably not held.
+	renewalMax  = 10 * time.Second       // Longest interval between renewals; bounds the time to notice a break.
+	tick        = 250 * time.Millisecond // Timers stop during suspend, so the deadline is checked this often.
+	ttlMin      = 100 * time.Millisecond
+	pauseMin    = 50 * time.Millisecond
+	forever     = 50 * 365 * 24 * time.Hour // Cap on durations, so that their sums cannot overflow.
 )
 
 // Test for these errors with errors.Is.
@@ -92,8 +91,6 @@ type Client struct {
 	tokenFunc     func(context.Context) (string, error)
 	authorization atomic.Value // The header as a string; empty if tokenFunc must be called.
 	first         atomic.Int64 // Index of the gateway to try first.
-	waitMax       atomic.Int64 // Longest wait of one request; lowered if a gateway's --wait-max is smaller.
-	oldUntil      atomic.Int64 // Until this time, releases omit the fields that an older gateway has rejected.
 	responded     atomic.Int64 // The time of the latest final response.
 	latency       atomic.Int64 // The duration of the latest successful attempt, without its wait.
 
@@ -112,7 +109,6 @@ func New(config Config) (*Client, error) {
 		c.limits[kind] = make(chan struct{}, callsMax)
 	}
 	c.trust.Store(&trustStore{})
-	c.waitMax.Store(int64(time.Hour))
 	c.authorization.Store("")
 	basic := config.Username != "" || config.Password != ""
 	switch {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,7 +35,7 @@ func (s *LockSet) Tokens() map[string]int64 {
 type lease struct {
 	client   *Client
 	id       string // Unique, also if the owner is that of an adopted lock.
-	adopter  string // Set if the cluster may have recorded this process as the only adopter.
+	adopter  string // The ID under which this process has adopted the lease, if it has.
 	owner    string
 	members  []*member
 	ttl      time.Duration
@@ -52,8 +51,8 @@ type lease struct {
 	// the acquire can take the lock again.
 	openTicket *waiter
 
-	// A job has these. Before the time keepUntil, the lease is not released, and is renewed for earlyTTL.
-	atLeast, keepUntil, earlyTTL time.Duration
+	// A job has these. Before the time keepUntil, the lease is not released.
+	atLeast, keepUntil time.Duration
 
 	defersResult bool        // RunOnce reports the result, even if the work releases the lock earlier.
 	failed       atomic.Bool // ReleaseFailed has released the lock.
@@ -144,9 +143,6 @@ func (l *lease) releaseMembers(end time.Duration, result report, keep time.Durat
 	if errors.Is(l.Err(), ErrLost) {
 		result.RequestID = "lost-" + result.RequestID
 	}
-	if now() < time.Duration(l.client.oldUntil.Load()) {
-		result = report{}
-	}
 	return l.each(func(m *member) error {
 		body := m.hold
 		body.report, body.Keep = result, keep.Seconds()
@@ -166,13 +162,13 @@ func (l *lease) releaseMembers(end time.Duration, result report, keep time.Durat
 	})
 }
 
-// SetNote replaces the note (at most 256 bytes); "" clears it. It needs a gateway of version 0.4
-// or later. After ErrUnavailable or an error of ctx, the note may or may not have changed.
+// SetNote replaces the note (at most 256 bytes); "" clears it. After ErrUnavailable or an error
+// of ctx, the note may or may not have changed.
 func (l *lease) SetNote(ctx context.Context, note string) error {
 	return l.renewNow(ctx, "set the note of", func(ctx context.Context, m *member, end time.Duration) error {
-		r, err := l.renew(ctx, m, l.renewalTTL(), request{Note: &note}, end)
-		if err == nil && r.Note == nil || r != nil && strings.Contains(r.Detail, "is not a known field") {
-			return errors.New("the gateway cannot change notes: upgrade the gateway")
+		r, err := l.renew(ctx, m, l.ttl, request{Note: &note}, end)
+		if err == nil && r.Note == nil {
+			return errors.New("the response does not confirm the note: check the gateway's proxy")
 		}
 		return err
 	}, func() { l.note = &note })

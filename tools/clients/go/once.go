@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
 )
 
@@ -85,27 +84,16 @@ func (l *lease) keep(end time.Duration, result report, rest time.Duration) error
 	if err == nil || errors.Is(err, ErrLost) {
 		return err
 	}
-	defer l.releaseAfterPeriod()
-	if rejected := new(*StatusError); !errors.As(err, rejected) || (*rejected).Status != http.StatusBadRequest {
-		if l.defersResult {
-			return nil
-		}
-		return err
+	l.releaseAfterPeriod()
+	if l.defersResult {
+		return nil
 	}
-	// An older gateway or cluster can only confirm that the job still has the lock.
-	m := l.members[0]
-	body := m.hold
-	body.TTL = clamp(l.earlyTTL, 0, time.Second).Seconds()
-	r, err := l.client.call(detached{l.ctx}, "/locks/renew", &body, end, callOptions{kind: kindRelease})
-	if err == nil && r.status == http.StatusConflict && now() < m.deadline {
-		return m.loss(r.err())
-	}
-	return nil
+	return err
 }
 
 // releaseAfterPeriod ends a lease that a renewal may have extended beyond the minimum hold time.
 func (l *lease) releaseAfterPeriod() {
-	if rest := l.keepUntil - now(); rest < l.earlyTTL {
+	if rest := l.keepUntil - now(); rest < l.ttl {
 		time.AfterFunc(rest, func() { _ = l.releaseMembers(now()+cleanupTime, report{}, 0) })
 	}
 }

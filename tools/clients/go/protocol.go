@@ -4,13 +4,15 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 )
 
 const (
-	notHeld = "urn:holdfast:problem:not-held"
-	held    = "urn:holdfast:problem:held"
-	free    = "urn:holdfast:problem:free"
+	notHeld     = "urn:holdfast:problem:not-held"
+	held        = "urn:holdfast:problem:held"
+	free        = "urn:holdfast:problem:free"
+	wrongMethod = "urn:holdfast:problem:method"
 
 	acquirePath = "/locks/acquire"
 	anyPath     = "/locks/acquire-any"
@@ -30,13 +32,11 @@ type request struct {
 	Count   int      `json:"count,omitempty"`
 	Note    *string  `json:"note,omitempty"`
 
-	// An older gateway names the first unknown field, so WaitID comes first.
 	WaitID  string  `json:"wait_id,omitempty"`
 	Ticket  int64   `json:"ticket,omitempty"`
 	WaitTTL float64 `json:"wait_ttl,omitempty"`
 	Cursor  uint64  `json:"cursor,omitempty"`
 
-	// These need version 0.6. Handover comes before Adopter for the same reason.
 	Job      string  `json:"job,omitempty"`
 	Handover string  `json:"handover,omitempty"`
 	Adopter  string  `json:"adopter,omitempty"`
@@ -44,7 +44,7 @@ type request struct {
 	report
 }
 
-// report has the fields of a release that are omitted for an older gateway.
+// report has the fields of a release that the cluster records in its history and metrics.
 type report struct {
 	RequestID string  `json:"request_id,omitempty"`
 	Outcome   string  `json:"outcome,omitempty"`
@@ -114,20 +114,23 @@ func (r *response) grantFor(ticket int64) *response {
 	}
 }
 
-// lacksWaitLeases reports whether the gateway or the cluster is too old for a request with a WaitID.
-func (r *response) lacksWaitLeases() bool { return r.rejects("wait_id") }
-
-func (r *response) rejects(field string) bool {
-	return r.status == http.StatusBadRequest && r.Field == field
-}
-
 func (r *response) expiry() time.Duration {
 	return r.sent + time.Duration(r.ExpiresMs)*time.Millisecond
 }
 
+// err returns the cause and the remedy of a failure.
 func (r *response) err() error {
-	if r.Detail == "" {
-		return &StatusError{r.status, fmt.Sprintf("unexpected response (HTTP %d): check the gateway URL", r.status)}
+	const upgrade = "it may be older than Holdfast 1.0.0: upgrade the gateway"
+	detail := r.Detail
+	switch {
+	// The library chooses the fields and routes, so the gateway's own advice to correct them would not help.
+	case r.status == http.StatusBadRequest && (strings.Contains(detail, "is not a known field of this request") ||
+		strings.Contains(detail, "is no member of this request")):
+		detail = fmt.Sprintf("the gateway does not support the field %q: %s", r.Field, upgrade)
+	case r.Type == wrongMethod:
+		detail = "the gateway does not support this call: " + upgrade
+	case detail == "":
+		detail = fmt.Sprintf("unexpected response (HTTP %d): check the gateway URL", r.status)
 	}
-	return &StatusError{r.status, r.Detail}
+	return &StatusError{r.status, detail}
 }

@@ -10,25 +10,17 @@ import (
 // start begins to renew a lease that has been granted or adopted.
 func (l *lease) start(ctx context.Context, grant *response) *lease {
 	l.started = now()
-	ttl := l.renewalTTL()
 	for _, m := range l.members {
-		m.deadline = grant.expiry() - ttl/10
+		m.deadline = grant.expiry() - l.ttl/10
 	}
 	l.ctx, l.cancel = context.WithCancel(detached{ctx})
 	// Many locks are released so soon that they need no goroutines.
-	delay := clamp(ttl/20, 0, tick)
+	delay := clamp(l.ttl/20, 0, tick)
 	l.starter = time.AfterFunc(delay, func() {
 		go l.watchDeadline()
-		l.keepAlive(ttl, delay)
+		l.keepAlive(delay)
 	})
 	return l
-}
-
-func (l *lease) renewalTTL() time.Duration {
-	if now() < l.keepUntil {
-		return l.earlyTTL
-	}
-	return l.ttl
 }
 
 func (l *lease) watchDeadline() {
@@ -37,23 +29,23 @@ func (l *lease) watchDeadline() {
 	}
 }
 
-// keepAlive renews the lease until it is no longer held. ttl is that of the latest renewal, and
-// elapsed is the time since then.
-func (l *lease) keepAlive(ttl, elapsed time.Duration) {
+// keepAlive renews the lease until it is no longer held. elapsed is the time since the grant.
+func (l *lease) keepAlive(elapsed time.Duration) {
+	due := l.ttl - l.ttl/10 - l.ttl/3 // Time remaining at which a renewal is due.
 	for left, err := l.update(nil); err == nil; elapsed = 0 {
-		due := ttl - ttl/10 - ttl/3 // Time remaining at which a renewal is due.
-		interval := clamp(elapsed+left-due, clamp(ttl/20, 0, time.Second), clamp(l.ttl/3, 0, renewalMax))
+		interval := clamp(elapsed+left-due, clamp(l.ttl/20, 0, time.Second), clamp(l.ttl/3, 0, renewalMax))
 		if !sleep(l.ctx, interval-elapsed) {
 			return
 		}
 		l.turn <- struct{}{}
 		left, _ = l.update(nil)
-		end, next := now()+left, l.renewalTTL()
-		failure := l.each(func(m *member) error { return l.renewWithNote(l.ctx, m, next, end) })
+		end := now() + left
+		failure := l.each(func(m *member) error {
+			// Repeating the note corrects the effect of a delayed request.
+			_, err := l.renew(l.ctx, m, l.ttl, request{Note: l.note}, end)
+			return err
+		})
 		<-l.turn
-		if failure == nil {
-			ttl = next
-		}
 		// The lease outlives an error such as 401, so the loop keeps trying.
 		left, err = l.update(func() { l.renewalErr = failure })
 	}
@@ -100,21 +92,12 @@ func (l *lease) renewNow(
 	return err
 }
 
-// renewWithNote repeats the note, which corrects the effect of a delayed request. It requires lease.turn.
-func (l *lease) renewWithNote(ctx context.Context, m *member, ttl, end time.Duration) error {
-	r, err := l.renew(ctx, m, ttl, request{Note: l.note}, end)
-	if r != nil && r.status == http.StatusBadRequest && l.note != nil { // An older gateway rejects the field.
-		_, err = l.renew(ctx, m, ttl, request{}, end)
-	}
-	return err
-}
-
 // renew renews one member, and records its new deadline or its loss. body has the optional fields.
 func (l *lease) renew(
 	ctx context.Context, m *member, ttl time.Duration, body request, end time.Duration,
 ) (*response, error) {
 	body.LockID, body.OwnerID, body.Token, body.TTL = m.hold.LockID, m.hold.OwnerID, m.hold.Token, ttl.Seconds()
-	r, err := l.client.call(ctx, "/locks/renew", &body, end, callOptions{kind: renewalKind(l.renewalTTL())})
+	r, err := l.client.call(ctx, "/locks/renew", &body, end, callOptions{kind: renewalKind(l.ttl)})
 	switch {
 	case err != nil:
 	case r.renews(body.Token) && body.Handover != "": // An adopter can shorten a detached lease.

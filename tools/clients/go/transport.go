@@ -41,7 +41,7 @@ const callsMax = 32 // Most concurrent calls of one kind.
 
 type callOptions struct {
 	kind    callKind
-	waitEnd time.Duration // The time until which the gateway may hold an acquire or a poll.
+	waitEnd time.Duration // The time until which the gateway may hold a poll.
 	attempt time.Duration // A short initial timeout for each attempt, if a wait lease depends on the request.
 	endMax  time.Duration // While the gateways respond to other requests, the time limit moves up to this time.
 }
@@ -101,7 +101,7 @@ func (c *Client) retry(
 			return nil, fmt.Errorf("%w (last error: %s)", ErrUnavailable, cause)
 		}
 		index := (first + failures) % count
-		wait := clamp(options.waitEnd-now(), 0, time.Duration(c.waitMax.Load()))
+		wait := clamp(options.waitEnd-now(), 0, forever)
 		if body != nil {
 			body.Wait = wait.Seconds()
 		}
@@ -135,18 +135,8 @@ func (c *Client) retry(
 			c.authorization.Store("")
 			refreshed = true
 			continue
-		case r.lacksWaitLeases() && path == releasePath && body.Ticket != 0:
-			body.WaitID, body.Ticket = "", 0
-			continue
-		case r.status == http.StatusBadRequest && body != nil && body.RequestID != "":
-			body.report = report{}
-			c.oldUntil.Store(int64(now() + time.Minute))
-			continue
-		case r.rejects("wait") && wait > 100*time.Millisecond:
-			c.waitMax.Store(int64(wait / 2))
-			continue
 		case r.status != http.StatusTooManyRequests && r.status < 500:
-			if r.status != http.StatusOK && r.status != http.StatusConflict && r.Type != free && !r.lacksWaitLeases() {
+			if r.status != http.StatusOK && r.status != http.StatusConflict && r.Type != free {
 				index++
 			}
 			c.first.Store(int64(index))
@@ -174,22 +164,6 @@ func (c *Client) send(
 	ctx context.Context, base, path, authorization string, body *request, timeout time.Duration,
 ) (*response, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel() // Disconnecting cancels a wait that has no wait lease.
-	if body != nil && body.Wait > 0 && body.WaitID == "" {
-		go c.probe(ctx, base, cancel)
-	}
-	return c.exchange(ctx, base, path, authorization, body)
-}
-
-// probe calls cancel when the gateway has failed two readiness probes in a row. An acquire that
-// waits without a wait lease is silent, so probes detect a frozen gateway.
-func (c *Client) probe(ctx context.Context, base string, cancel context.CancelFunc) {
 	defer cancel()
-	for missed := 0; missed < 2 && sleep(ctx, probeInterval); {
-		if r, err := c.send(ctx, base, "/readyz", "", nil, probeInterval); err == nil && r.status < 500 {
-			missed = 0
-		} else {
-			missed++
-		}
-	}
+	return c.exchange(ctx, base, path, authorization, body)
 }

@@ -216,7 +216,7 @@ func (l *waitLease) poll() error {
 			return err
 		case r.status == http.StatusUnauthorized, r.status == http.StatusForbidden:
 			return r.err()
-		case r.status != http.StatusOK || r.poll.Ready == nil: // An older gateway.
+		case r.status != http.StatusOK || r.poll.Ready == nil: // For example, a proxy's error.
 			misses++
 			sleep(l.ctx, l.interval/time.Duration(missesMax))
 		default:

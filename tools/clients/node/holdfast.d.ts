@@ -93,8 +93,8 @@ export interface Lease {
    */
   detach(options?: { ttl?: number }): Promise<void>;
   /**
-   * Replaces the note (at most 256 bytes); "" clears it.  Needs a gateway of version 0.4 or later.  After an
-   * UnavailableError, the note may or may not have changed.
+   * Replaces the note (at most 256 bytes); "" clears it.  After an UnavailableError, the note may or may not have
+   * changed.
    */
   setNote(note: string): Promise<void>;
   /**
@@ -180,10 +180,7 @@ export class Client {
   lockAll(names: readonly string[], options?: LockOptions): Promise<LockSet>;
   /** Acquires one free lock of a pool of up to 64.  `name` identifies it.  Fails like lock(). */
   lockAny(names: readonly string[], options?: LockOptions & { count?: undefined }): Promise<Lock>;
-  /**
-   * Acquires `count` locks of a pool (at most 16), all or none.  The keys of `tokens` identify them.  A count above 1
-   * needs feature level 8 and a gateway of version 0.5 or later.
-   */
+  /** Acquires `count` locks of a pool (at most 16), all or none.  The keys of `tokens` identify them. */
   lockAny(names: readonly string[], options: LockOptions & { count: number }): Promise<LockSet>;
   /**
    * Runs `work` as withLock() does and resolves to true, or resolves to false if another client holds the lock.  The

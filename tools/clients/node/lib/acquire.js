@@ -5,7 +5,7 @@ const { now, sleep } = require("./clock");
 const {
   HoldfastError, LockBusyError, UnavailableError, checkAtMost, checkDuration, checkOptions,
 } = require("./errors");
-const { CLEANUP, detailOf, lacksWaitLeases, rejects } = require("./gateways");
+const { CLEANUP, detailOf } = require("./gateways");
 const { expiryOf, quote } = require("./lease");
 const { uniqueId } = require("./owner");
 const { Waiter } = require("./wait");
@@ -65,7 +65,6 @@ async function acquire(gateways, target, options) {
   const owner_id = uniqueId();
   /** @type {import("./gateways").Fields} */
   const request = { owner_id, ttl, mode: shared ? "shared" : "exclusive", limit, note, ...target };
-  if (count === 1) delete request.count; // An older gateway rejects the field.
   // The first lease of a job covers its period, so a crash cannot free the lock early.
   if (atLeast) Object.assign(request, { ttl: Math.max(atLeast, ttl), job: "scheduled" });
   const waitEnd = now() + wait, endMax = waitEnd + gateways.timeout;
@@ -83,7 +82,6 @@ async function acquire(gateways, target, options) {
         waiter = new Waiter(gateways, ttl);
         reply = await waiter.wait(failed, path, request, waitEnd, end, validityMin, signal);
         if (reply === waiter.grant) openTicket = waiter.fields;
-        if (lacksWaitLeases(reply)) reply = await gateways.request(failed, path, request, end, signal, { waitEnd });
       } else {
         const kind = confirm ? "confirm" : "acquire";
         reply = await gateways.request(failed, path, request, end, signal, { kind, endMax });
@@ -91,13 +89,9 @@ async function acquire(gateways, target, options) {
       const expiry = expiryOf(reply, "lock_acquired");
       const holds = holdsOf(reply.body, names, count, owner_id);
       if (expiry !== undefined && holds) {
-        const canShorten = Boolean(request.job);
-        const grant = { holds, ttl, expiry, atMost, atLeast, canShorten, openTicket };
-        if (expiry - now() >= Number(request.ttl) / 2) return grant;
+        if (expiry - now() >= Number(request.ttl) / 2) return { holds, ttl, expiry, atMost, atLeast, openTicket };
         queue = false; // A long wait or a slow response used up the lease.  Acquiring again renews it.
         confirm = true;
-      } else if (request.job && rejects(reply, "job")) { // The gateway or the cluster is older than 0.6.
-        Object.assign(request, { ttl: atLeast, job: undefined });
       } else if (reply.status !== 409 || (atLeast && now() >= waitEnd && reply.body.type && !reply.body.delayed)) {
         // A conflict with a problem type means that the name cannot be locked, so no other host runs the job.
         throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);

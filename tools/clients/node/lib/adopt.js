@@ -5,7 +5,7 @@ const { now } = require("./clock");
 const {
   HoldfastError, LockBusyError, LockLostError, UnavailableError, checkAtMost, checkDuration, checkOptions,
 } = require("./errors");
-const { detailOf, rejects } = require("./gateways");
+const { detailOf } = require("./gateways");
 const { expiryOf, renewalOptions } = require("./lease");
 const { uniqueId } = require("./owner");
 
@@ -29,18 +29,12 @@ async function adopt(gateways, hold, options) {
     throw new TypeError(`${failed}: expected the owner as a non-empty string and the token as a positive integer`);
   }
   const key = `${hold.token} ${hold.lock_id}`;
-  let adopter = uncertain.get(key) || uniqueId();
+  const adopter = uncertain.get(key) || uniqueId();
   uncertain.delete(key);
-  /** @type {import("./gateways").Fields} */
-  let body = { ...hold, ttl, handover: "adopt", adopter };
+  const body = { ...hold, ttl, handover: "adopt", adopter };
   try {
     for (const end = now() + gateways.timeout; now() < end; ) {
       const reply = await gateways.request(failed, "/locks/renew", body, end, signal, renewalOptions(ttl));
-      if (body.handover && rejects(reply, "handover")) { // The gateway or the cluster is older than 0.6.
-        body = { ...hold, ttl };
-        if (!reply.retried) adopter = "";
-        continue;
-      }
       const Refusal = reply.body.type === "urn:holdfast:problem:held" ? LockBusyError : LockLostError;
       if (reply.status === 409) throw new Refusal(`${failed}: ${detailOf(reply)}`, 409);
       const expiry = reply.body.token === hold.token ? expiryOf(reply, "renewed") : undefined;

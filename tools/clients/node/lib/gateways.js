@@ -15,7 +15,7 @@ const { Semaphore } = require("./semaphore");
 /** @typedef {import("./http").Reply} Reply */
 /**
  * @typedef {object} RequestOptions
- * @property {number} [waitEnd] The time until which the gateway may hold an acquire or a poll.
+ * @property {number} [waitEnd] The time until which the gateway may hold a poll.
  * @property {"acquire" | "confirm" | "release" | "abandon" | "read" | `renew-${"short" | "medium" | "long"}`} [kind]
  *   Each kind has its own concurrency limit, so a burst delays no other kind.
  * @property {number} [attempt] A short initial timeout for each attempt, if a wait lease depends on the request.
@@ -24,23 +24,23 @@ const { Semaphore } = require("./semaphore");
 
 const FREE = "urn:holdfast:problem:free";
 const CHECK_CA = "check the URL, and caFile or HOLDFAST_CA_FILE";
+const UPGRADE = "it may be older than Holdfast 1.0.0: upgrade the gateway";
 const ATTEMPT = 5; // Longest time that one gateway may take to respond, in addition to a wait.
-const PROBE = 2; // Interval and timeout of the readiness probes during a wait without a wait lease.
 const CLEANUP = 1; // Time allowed for releasing a lock that is probably not held.
 const CALLS = 32; // Most concurrent requests of one kind.
 
-/** @param {Reply} reply */
-const detailOf = ({ body, status }) =>
-  String(body.detail || `unexpected response (HTTP ${status}): check the gateway URL`);
-
-/** @param {Reply} reply @param {string} field */
-const rejects = ({ body, status }, field) => status === 400 && body.field === field;
-
 /**
- * Returns whether the gateway or the cluster is too old for a request with a wait_id.
+ * Returns the cause and the remedy of a failure.
  * @param {Reply} reply
  */
-const lacksWaitLeases = (reply) => rejects(reply, "wait_id");
+function detailOf({ body, status }) {
+  const detail = String(body.detail || `unexpected response (HTTP ${status}): check the gateway URL`);
+  // The library chooses the fields and routes, so the gateway's own advice to correct them would not help.
+  if (status === 400 && /is (not a known field|no member) of this request/.test(detail)) {
+    return `the gateway does not support the field "${body.field ?? ""}": ${UPGRADE}`;
+  }
+  return body.type === "urn:holdfast:problem:method" ? `the gateway does not support this call: ${UPGRADE}` : detail;
+}
 
 /** @param {unknown} error */
 const isUntrusted = (error) => /CERT|UNABLE_TO_VERIFY/.test(Object(error).code);
@@ -82,8 +82,6 @@ class Gateways {
       this.authorization = "Basic " + Buffer.from(login.join(":")).toString("base64");
     }
     this.first = 0; // Index of the gateway to try first.
-    this.oldUntil = -Infinity; // Until this time, releases omit the fields that an older gateway has rejected.
-    this.waitMax = 3600; // Longest wait of one request; lowered if a gateway's --wait-max is smaller.
     this.responded = -Infinity; // The time of the latest final response.
     this.latency = 0; // The duration of the latest successful attempt, without its wait.
     /** @type {Map<string, Semaphore>} By kind of request. */
@@ -128,7 +126,7 @@ class Gateways {
         throw new UnavailableError(`${failed}: no gateway completed the request in time (last error: ${cause})`);
       }
       const index = (first + failures) % count, url = this.urls[index];
-      const wait = Math.max(0, Math.min(waitEnd - now(), this.waitMax));
+      const wait = Math.max(0, waitEnd - now());
       // One unresponsive gateway must leave time for the others.
       const timeout = wait + Math.min(ATTEMPT, attempt, Math.max(0.05, (left - wait) / Math.max(2, count)));
       const ca = this.ca, began = now();
@@ -140,22 +138,9 @@ class Gateways {
           refreshed = true;
           continue;
         }
-        if (lacksWaitLeases(reply) && path === "/locks/release" && body && body.ticket) {
-          body = { ...body, wait_id: undefined, ticket: undefined };
-          continue;
-        }
-        if (reply.status === 400 && body && body.request_id) {
-          body = { ...body, request_id: undefined, outcome: undefined, run_time: undefined };
-          this.oldUntil = now() + 60;
-          continue;
-        }
-        if (rejects(reply, "wait") && wait > 0.1) {
-          this.waitMax = wait / 2;
-          continue;
-        }
         if (reply.status !== 429 && reply.status < 500) {
           const usable = reply.status === 200 || reply.status === 409 || reply.body.type === FREE;
-          this.first = usable || lacksWaitLeases(reply) ? index : index + 1;
+          this.first = usable ? index : index + 1;
           this.responded = now();
           if (this.responded >= began + wait) this.latency = this.responded - began - wait;
           reply.retried = resent || failures > 0;
@@ -232,14 +217,11 @@ class Gateways {
     pool.name.refresh();
     for (const name of this.names) name.refresh();
     const exchange = new Exchange(pool, path, body, stream, now() + timeout);
-    if (path === "/readyz") exchange.start("");
-    else if (this.authorization || this.token === undefined) exchange.start(this.authorization);
+    if (this.authorization || this.token === undefined) exchange.start(this.authorization);
     else this.authorize(this.token).then((header) => exchange.start(header)).catch((error) => exchange.fail(error));
 
     const expire = () => exchange.expire();
     const timer = setTimeout(expire, timeout * 1000), unsubscribe = onAbort(signal, expire);
-    const probing = body && body.wait && !body.wait_id ? new AbortController() : undefined;
-    if (probing) this.probe(url, probing.signal).then(expire);
     try {
       const reply = await exchange.reply;
       if (reply.status >= 500 || (path === "/locks/wait" && [404, 405].includes(reply.status))) pool.closeIdle();
@@ -250,21 +232,6 @@ class Gateways {
     } finally {
       clearTimeout(timer);
       unsubscribe();
-      if (probing) probing.abort();
-    }
-  }
-
-  /**
-   * Resolves when the gateway has failed two readiness probes in a row.  An acquire that waits without a wait lease is
-   * silent, so probes detect a frozen gateway.
-   * @param {string} url @param {AbortSignal} signal
-   */
-  async probe(url, signal) {
-    for (let missed = 0; missed < 2; ) {
-      await sleep(PROBE, signal);
-      if (signal.aborted) return;
-      const ready = await this.send(url, "/readyz", null, PROBE, signal).then((r) => r.status < 500, () => false);
-      missed = ready ? 0 : missed + 1;
     }
   }
 }
@@ -275,5 +242,3 @@ exports.FREE = FREE;
 exports.Gateways = Gateways;
 exports.detailOf = detailOf;
 exports.isUntrusted = isUntrusted;
-exports.lacksWaitLeases = lacksWaitLeases;
-exports.rejects = rejects;

@@ -3,7 +3,7 @@
 
 const { TICK, now } = require("./clock");
 const { HoldfastError, LockLostError, checkDuration, checkOptions, messageOf } = require("./errors");
-const { CLEANUP, detailOf, rejects } = require("./gateways");
+const { CLEANUP, detailOf } = require("./gateways");
 
 /** @typedef {import("./gateways").Gateways} Gateways */
 /** @typedef {{lock_id: string, owner_id: string, token: number}} Hold */
@@ -16,14 +16,14 @@ const { CLEANUP, detailOf, rejects } = require("./gateways");
  * @property {number} [atMost]
  * @property {number} [atLeast] The period of a job.
  * @property {boolean} [defersResult] runOnce() reports the result, even if the work releases the lock earlier.
- * @property {boolean} [canShorten] The cluster can shorten the lease when the job has finished.
- * @property {string} [adopter] Set if the cluster may have recorded this process as the lease's only adopter.
+ * @property {string} [adopter] The ID under which this process has adopted the lease.
  * @property {Fields} [openTicket] The ticket of a grant that a poll has delivered.  Unless the release names it, a late
  *   copy of the acquire can take the lock again.
  */
 /** @typedef {LockLostError | "released" | "detached"} Outcome */
 
 const RENEWAL = 10; // Longest interval between renewals, which bounds the time to notice a break.
+const UNCONFIRMED_NOTE = "the response does not confirm the note: check the gateway's proxy";
 
 /** @param {readonly string[]} names */
 const quote = (names) => names.map((name) => `"${name}"`).join(", ");
@@ -74,25 +74,21 @@ class Lease {
 
   /** @param {Gateways} gateways @param {Grant} grant */
   constructor(gateways, grant) {
-    const { holds, ttl, expiry, atMost = Infinity, atLeast, defersResult, canShorten, adopter, openTicket } = grant;
+    const { holds, ttl, expiry, atMost = Infinity, atLeast, defersResult, adopter, openTicket } = grant;
     this.owner = holds[0].owner_id;
     this.#gateways = gateways;
     this._holds = holds;
     this._label = quote(holds.map((hold) => hold.lock_id));
     this._ttl = ttl;
-    this._adopter = adopter || undefined;
+    this._adopter = adopter;
     this._openTicket = openTicket;
     this._mayRelease = true;
     this._releaseFinishesJob = Boolean(atLeast) && !defersResult;
     this._failed = false;
     this._started = now();
     this._atMost = atMost;
-    // With `atLeast`, the grant covers that whole period.  If the lease cannot be shortened, the renewals within the
-    // period use a short TTL: they detect a break, and extend the lease only near the end.
     this._periodEnd = atLeast ? this._started + atLeast : -Infinity;
-    this._periodTtl = atLeast && !canShorten ? Math.min(ttl, atLeast, Math.max(1, atLeast / 5)) : ttl;
-    this._renewedTtl = this._periodTtl; // The TTL of the latest automatic renewal.
-    this._deadlines = holds.map(() => expiry - this._renewedTtl / 10);
+    this._deadlines = holds.map(() => expiry - ttl / 10);
     /** @type {Outcome | undefined} Why the lock is no longer held. */
     this._outcome = undefined;
     /** @type {AbortController | undefined} Created on demand, because a signal and its reason are expensive. */
@@ -126,10 +122,8 @@ class Lease {
       const end = this._callEnd();
       await finishAll(this._holds.map(async (_, index) => {
         const reply = await this._renew(failed, index, { note }, end);
-        if (reply.renewed ? reply.body.note === undefined : detailOf(reply).includes("is not a known field")) {
-          throw new HoldfastError(`${failed}: the gateway cannot change notes: upgrade the gateway`);
-        }
         if (!reply.renewed) throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
+        if (reply.body.note === undefined) throw new HoldfastError(`${failed}: ${UNCONFIRMED_NOTE}`);
       })).finally(() => this.check());
       this._note = note;
     });
@@ -154,8 +148,7 @@ class Lease {
     let certain = false;
     this.check();
     try {
-      let reply = await this._renew(failed, index, { handover: "detach", adopter: this._adopter }, end, ttl);
-      if (rejects(reply, "handover") && !this._adopter) reply = await this._renew(failed, index, {}, end, ttl);
+      const reply = await this._renew(failed, index, { handover: "detach", adopter: this._adopter }, end, ttl);
       certain = reply.renewed || (reply.status >= 400 && !reply.retried);
       if (!reply.renewed) throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
     } finally {
@@ -212,7 +205,7 @@ class Lease {
   /** A renewal may have extended the lease beyond the period.  If this release fails, the lease expires. */
   _releaseAfterPeriod() {
     const rest = Math.max(0, this._periodEnd - now());
-    if (rest >= this._periodTtl) return;
+    if (rest >= this._ttl) return;
     setTimeout(() => this._releaseHolds(now() + CLEANUP).catch(() => {}), Math.ceil(rest * 1000)).unref();
   }
 
@@ -222,16 +215,10 @@ class Lease {
    */
   async _keep(end, result, keep) {
     try {
-      return await this._releaseHolds(end, result, Math.max(0.01, keep));
+      await this._releaseHolds(end, result, Math.max(0.01, keep));
     } catch (error) {
       this._releaseAfterPeriod();
-      if (Object(error).status !== 400) throw error;
-    }
-    // An older gateway or cluster can only confirm that the job still has the lock.
-    const body = { ...this._holds[0], ttl: Math.min(this._periodTtl, 1) };
-    const reply = await this.#gateways.request(`cannot finish the job ${this._label}`, "/locks/renew", body, end);
-    if (reply.status === 409 && now() < this._deadlines[0]) {
-      throw new LockLostError(`lost lock ${this._label}: ${detailOf(reply)}`);
+      throw error;
     }
   }
 
@@ -239,10 +226,10 @@ class Lease {
   _releaseHolds(end, result, keep) {
     // The prefix reports a loss, which the cluster cannot see if its time stood still during an outage.
     const prefix = this._outcome instanceof LockLostError ? "lost-" : "";
-    const request_id = prefix + (this._adopter || this.owner).slice(-16), isOld = now() < this.#gateways.oldUntil;
+    const request_id = prefix + (this._adopter || this.owner).slice(-16);
     return finishAll(this._holds.map(async (hold, index) => {
       const failed = `cannot release "${hold.lock_id}"`;
-      const body = { keep, ...hold, ...this._openTicket, ...(isOld ? {} : { request_id, ...result }) };
+      const body = { keep, ...hold, ...this._openTicket, request_id, ...result };
       const reply = await this.#gateways.request(failed, "/locks/release", body, end, undefined, { kind: "release" });
       if (reply.body.released === true) return;
       if (reply.body.type !== "urn:holdfast:problem:not-held") {
@@ -261,10 +248,6 @@ class Lease {
   /** Returns the time limit of a renewal that the caller requests.  A failure must leave time for an automatic one. */
   _callEnd() {
     return now() + Math.min(this._remaining() / 2, this.#gateways.timeout);
-  }
-
-  _renewalTtl() {
-    return now() < this._periodEnd ? this._periodTtl : this._ttl;
   }
 
   /** Returns the time until the deadline, or 0 if the lock is not held.  A passed deadline is final. */
@@ -310,7 +293,7 @@ class Lease {
    * Renews one member, and records its new deadline or its loss.
    * @param {string} failed @param {number} index @param {Fields} fields @param {number} end
    */
-  async _renew(failed, index, fields, end, ttl = this._renewalTtl()) {
+  async _renew(failed, index, fields, end, ttl = this._ttl) {
     const body = { ...this._holds[index], ttl, ...fields };
     const reply = await this.#gateways.request(failed, "/locks/renew", body, end, this.signal, renewalOptions(ttl));
     this.check();
@@ -329,9 +312,9 @@ class Lease {
 
   /** Sets the time of the next automatic renewal. */
   _schedule() {
-    const ttl = this._renewedTtl;
+    const ttl = this._ttl;
     const due = ttl * 0.9 - ttl / 3; // Time remaining at which a renewal is due.
-    this._renewAt = now() + Math.min(RENEWAL, this._ttl / 3, Math.max(this._remaining() - due, Math.min(ttl / 20, 1)));
+    this._renewAt = now() + Math.min(RENEWAL, ttl / 3, Math.max(this._remaining() - due, Math.min(ttl / 20, 1)));
     this._tick();
   }
 
@@ -355,15 +338,12 @@ class Lease {
 
   async _keepAlive() {
     try {
-      const ttl = this._renewalTtl();
       await finishAll(this._holds.map(async (hold, index) => {
         const failed = `cannot renew "${hold.lock_id}"`, end = this._deadlines[index];
-        // Repeating the note corrects the effect of a delayed request.  An older gateway rejects the field.
-        let reply = await this._renew(failed, index, { note: this._note }, end);
-        if (reply.status === 400 && this._note !== undefined) reply = await this._renew(failed, index, {}, end);
+        // Repeating the note corrects the effect of a delayed request.
+        const reply = await this._renew(failed, index, { note: this._note }, end);
         if (!reply.renewed) throw new Error(detailOf(reply));
       }));
-      this._renewedTtl = ttl;
       this._renewalError = "no response";
     } catch (error) {
       // The lease outlives an error such as 401, so the renewals continue.

@@ -77,7 +77,7 @@ class WaitLease {
         if (reply.status === 401 || reply.status === 403) {
           throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
         }
-        if (reply.status !== 200 || !Array.isArray(ready)) { // An older gateway.
+        if (reply.status !== 200 || !Array.isArray(ready)) { // For example, a proxy's error.
           misses++;
           await sleep(this.interval / missesMax, signal);
           continue;

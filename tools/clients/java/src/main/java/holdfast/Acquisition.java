@@ -31,7 +31,6 @@ final class Acquisition {
     private final String owner = Names.newOwner();
     private final long waitEnd;
     private final long end;
-    private long earlyTtl;
     private WaitLease.Waiter waiter;
     private WaitLease.Waiter openTicket; // See Hold.openTicket.
     private boolean uncertain; // The cluster may have a waiter or a grant for this owner.
@@ -46,7 +45,6 @@ final class Acquisition {
         this.names.forEach(Names::check);
         transport = registry.transport;
         action = "acquire " + Names.quote(names);
-        earlyTtl = options.ttl;
         waitEnd = now() + options.wait;
         end = waitEnd + (options.wait > 0 ? Math.min(OVERTIME, transport.timeout) : transport.timeout);
     }
@@ -60,7 +58,7 @@ final class Acquisition {
             Response grant = awaitGrant();
             checkInterrupt();
             registry.checkOpen(action);
-            return new Hold(registry, owner, tokens(grant), options, earlyTtl, null, openTicket).start(grant);
+            return new Hold(registry, owner, tokens(grant), options, null, openTicket).start(grant);
         } catch (InterruptedException | RuntimeException | Error e) {
             if (uncertain || unanswered) {
                 cleanUp();
@@ -83,7 +81,7 @@ final class Acquisition {
         Fields body = path.equals(ONE) ? new Fields().put("lock_id", names.get(0))
             : new Fields().put("lock_ids", names);
         body.put("owner_id", owner).putSeconds("ttl", ttl).put("mode", options.shared ? "shared" : null)
-            .put("limit", options.limit).put("count", path.equals(ANY) && count > 1 ? count : 0)
+            .put("limit", options.limit).put("count", path.equals(ANY) ? count : 0)
             .put("note", options.note).put("job", options.atLeast > 0 ? "scheduled" : null);
         boolean queue = false; // The first request does not wait, because a free lock needs no wait lease.
         do {
@@ -94,11 +92,6 @@ final class Acquisition {
                     return response;
                 }
                 queue = false; // A long wait or a slow response used up the lease. Acquiring again renews it.
-            } else if (body.has("job") && response.rejects("job")) {
-                // An older gateway or cluster cannot shorten a lease, so renewals within the period use a short TTL.
-                ttl = options.atLeast;
-                body.remove("job").putSeconds("ttl", ttl);
-                earlyTtl = Math.min(Math.max(ttl / 5, SECOND), Math.min(options.ttl, ttl));
             } else if (response.status != 409) {
                 throw response.error(action);
             } else if (now() >= waitEnd) {
@@ -134,10 +127,10 @@ final class Acquisition {
         return response;
     }
 
-    private Response waitInQueue(Fields plain) throws InterruptedException {
+    private Response waitInQueue(Fields acquire) throws InterruptedException {
         WaitLease lease = registry.waitLease(options.ttl);
         waiter = lease.add();
-        Fields body = waiter.identify(plain);
+        Fields body = waiter.identify(acquire);
         Response response;
         try {
             Lane lane = Lane.ACQUIRE;
@@ -160,7 +153,7 @@ final class Acquisition {
             waiter.remove();
         }
         uncertain &= response.status != 409;
-        return response.rejects("wait_id") ? send(call(Lane.UNLIMITED).waitUntil(waitEnd), plain.copy()) : response;
+        return response;
     }
 
     /** A poll delivers only one token, and its grant need not cover a job's period. */

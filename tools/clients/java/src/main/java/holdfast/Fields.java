@@ -62,7 +62,7 @@ class Fields {
         return put(name, (double) nanos / SECOND);
     }
 
-    Fields remove(String name) {
+    private Fields remove(String name) {
         object.remove(name);
         return this;
     }

@@ -1,6 +1,5 @@
 package holdfast;
 
-import static holdfast.Clock.SECOND;
 import static holdfast.Clock.now;
 
 import java.io.IOException;
@@ -12,8 +11,6 @@ import java.util.function.Predicate;
 
 /** Sends single requests to one gateway URL, on the calling thread. */
 final class Gateway {
-    private static final long PROBE_INTERVAL = 2 * SECOND;
-
     final String url;
     final Addresses addresses;
 
@@ -53,12 +50,11 @@ final class Gateway {
             throws IOException, InterruptedException {
         long end = now() + timeout;
         byte[] request = encode(path, authorization, body);
-        boolean silent = body != null && body.has("wait") && !body.has("wait_id");
         checkInterrupt();
         Link idle = connections.reuse();
         if (idle != null) {
             try {
-                Response response = send(idle, path, request, end, silent);
+                Response response = send(idle, path, request, end);
                 if (response.status != 408) {
                     return response;
                 }
@@ -68,7 +64,7 @@ final class Gateway {
                 }
             }
         }
-        Response response = send(connect(end), path, request, end, silent);
+        Response response = send(connect(end), path, request, end);
         response.retried = idle != null;
         return response;
     }
@@ -100,7 +96,7 @@ final class Gateway {
     private Link connect(long end) throws IOException, InterruptedException {
         for (boolean reloaded = false; ; reloaded = true) {
             try {
-                return connections.connect(Math.min(end, now() + Call.ATTEMPT_MAX)); // A request can wait for an hour.
+                return connections.connect(Math.min(end, now() + Call.ATTEMPT_MAX)); // Excludes a poll's wait.
             } catch (IOException e) {
                 checkInterrupt();
                 if (reloaded || !Trust.isUntrusted(e) || !trust.reload()) {
@@ -126,14 +122,10 @@ final class Gateway {
         return request;
     }
 
-    private Response send(Link link, String path, byte[] request, long end, boolean silent)
-            throws IOException, InterruptedException {
+    private Response send(Link link, String path, byte[] request, long end) throws IOException, InterruptedException {
         try {
             long sent = now();
             ResponseParser parser = link.send(request, Math.min(end, sent + Call.ATTEMPT_MAX));
-            if (silent) {
-                probe(link, end);
-            }
             link.requireResponse(end);
             int status = parser.status();
             if (status >= 500 || status == 408 || path.equals(WaitLease.PATH) && (status == 404 || status == 405)) {
@@ -145,26 +137,7 @@ final class Gateway {
             connections.discard(link, e instanceof SocketTimeoutException);
             throw e;
         } finally {
-            connections.release(link); // Without a response, this disconnects, which cancels a wait.
-        }
-    }
-
-    /** An acquire that waits without a wait lease is silent, so readiness probes detect a frozen gateway. */
-    private void probe(Link link, long end) throws IOException, InterruptedException {
-        int missed = 0;
-        while (!link.awaitResponse(missed < 2 ? Math.min(now() + PROBE_INTERVAL, end) : 0) && now() < end) {
-            if (missed == 2) {
-                throw new SocketTimeoutException("the gateway failed two readiness probes");
-            }
-            missed = isReady(Math.min(PROBE_INTERVAL, end - now())) ? 0 : missed + 1;
-        }
-    }
-
-    private boolean isReady(long timeout) throws InterruptedException {
-        try {
-            return exchange("/readyz", null, null, timeout).status < 500;
-        } catch (IOException e) {
-            return false;
+            connections.release(link); // Without a response, this disconnects.
         }
     }
 }

@@ -25,11 +25,7 @@ final class Handover {
         Response response = null;
         try {
             response = hold.renew("detach", body, ttl, end);
-            if (hold.adopter == null && response.status == 400) { // An older gateway or cluster.
-                hold.renewWithNote("detach", name, ttl, end);
-            } else {
-                hold.requireRenewed("detach", name, response);
-            }
+            hold.requireRenewed("detach", name, response);
         } catch (HoldfastException e) {
             if (hold.adopter != null && (response == null || response.retried || response.status < 400)) {
                 hold.inDoubt = true;
@@ -55,23 +51,19 @@ final class Handover {
         try {
             while (now() < end) {
                 Response response = new Call(registry.transport, action, Lane.CONFIRM, end).send(Hold.PATH, body);
-                if (body.has("handover") && response.rejects("handover")) { // The service is older than 0.6.
-                    body.remove("handover").remove("adopter");
-                    adopter = response.retried ? adopter : null;
-                } else if (response.isProblem("held")) {
+                if (response.isProblem("held")) {
                     throw new LockBusyException(action, response.detail());
                 } else if (response.status == 409) {
                     throw new LockLostException(name, response.detail());
                 } else if (!response.renews(token)) {
                     throw response.error(action);
                 } else if (response.expiry() - now() >= options.ttl / 2) {
-                    return new Hold(registry, owner, Map.of(name, token), options, options.ttl, adopter, null)
-                        .start(response);
+                    return new Hold(registry, owner, Map.of(name, token), options, adopter, null).start(response);
                 }
             }
             throw new UnavailableException(action, Acquisition.SLOW_GRANTS);
         } catch (HoldfastException | InterruptedException | Error e) {
-            if (adopter != null && !(e instanceof LockBusyException || e instanceof LockLostException)) {
+            if (!(e instanceof LockBusyException || e instanceof LockLostException)) {
                 if (UNCERTAIN.size() >= UNCERTAIN_MAX) {
                     UNCERTAIN.clear();
                 }

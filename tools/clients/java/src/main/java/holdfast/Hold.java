@@ -26,7 +26,7 @@ final class Hold {
     final Registry registry;
     final Transport transport;
     final String owner;
-    final String adopter; // Set if the cluster may have recorded this process as the only adopter.
+    final String adopter; // The ID under which this process has adopted the lease, or null.
     // The waiter whose grant a poll has delivered, or null. Unless the release names its ticket, a late copy of the
     // acquire can take the lock again.
     final WaitLease.Waiter openTicket;
@@ -35,7 +35,6 @@ final class Hold {
     final LockOptions options;
     final long started = now();
     final CountDownLatch ended = new CountDownLatch(1);
-    final long earlyTtl; // The TTL of renewals before keepUntil.
     volatile long keepUntil; // The end of the minimum hold time, or 0.
     volatile boolean inDoubt; // Another process may have adopted the lock, so a release could take it away.
     String note; // The last note that setNote has set. Guarded by turn.
@@ -52,16 +51,14 @@ final class Hold {
     private long renewAt;
     private boolean renewing; // An automatic renewal is in flight.
     private boolean warned; // A failure has been logged since the latest successful renewal.
-    private long latestTtl;
     private Future<?> timer;
 
-    Hold(Registry registry, String owner, Map<String, Long> tokens, LockOptions options, long earlyTtl,
-         String adopter, WaitLease.Waiter openTicket) {
+    Hold(Registry registry, String owner, Map<String, Long> tokens, LockOptions options, String adopter,
+         WaitLease.Waiter openTicket) {
         this.registry = registry;
         this.owner = owner;
         this.tokens = Collections.unmodifiableMap(tokens);
         this.options = options;
-        this.earlyTtl = earlyTtl;
         this.adopter = adopter;
         this.openTicket = openTicket;
         transport = registry.transport;
@@ -70,9 +67,8 @@ final class Hold {
     }
 
     synchronized Hold start(Response grant) {
-        latestTtl = renewalTtl();
         for (String name : names) {
-            deadlines.put(name, grant.expiry() - latestTtl / 10);
+            deadlines.put(name, grant.expiry() - options.ttl / 10);
         }
         try {
             registry.add(this);
@@ -88,8 +84,8 @@ final class Hold {
         return new Fields().put("lock_id", name).put("owner_id", owner).put("token", tokens.get(name));
     }
 
-    long renewalTtl() {
-        return now() < keepUntil ? earlyTtl : options.ttl;
+    private Lane lane() {
+        return Lane.renewal(options.ttl);
     }
 
     synchronized long deadline() {
@@ -170,7 +166,7 @@ final class Hold {
         long time = now();
         if (!renewing && time >= renewAt) {
             startRenewal(time);
-        } else if (renewing && time - renewAt > Math.min(latestTtl / 4, Call.ATTEMPT_MAX)) {
+        } else if (renewing && time - renewAt > Math.min(options.ttl / 4, Call.ATTEMPT_MAX)) {
             warn("no gateway has completed the request yet"); // The request itself fails only when the lock is lost.
         }
         long next = Math.min(deadline(), started + (options.atMost > 0 ? options.atMost : FOREVER));
@@ -185,19 +181,19 @@ final class Hold {
 
     private void startRenewal(long time) {
         try {
-            transport.workers.run(Lane.renewal(renewalTtl()), this::keepAlive);
+            transport.workers.run(lane(), this::keepAlive);
             renewing = true;
             renewAt = time;
         } catch (RuntimeException | Error e) {
-            renewAt = time + Math.min(latestTtl / 20, Clock.TICK);
+            renewAt = time + Math.min(options.ttl / 20, Clock.TICK);
             recordFailure(e);
         }
     }
 
     private synchronized void scheduleRenewal() {
-        long due = deadline() - (latestTtl - latestTtl / 10 - latestTtl / 3);
+        long due = deadline() - (options.ttl - options.ttl / 10 - options.ttl / 3);
         long time = now();
-        renewAt = time + clamp(due - time, Math.min(latestTtl / 20, SECOND), Math.min(options.ttl / 3, RENEWAL_MAX));
+        renewAt = time + clamp(due - time, Math.min(options.ttl / 20, SECOND), Math.min(options.ttl / 3, RENEWAL_MAX));
         tick();
     }
 
@@ -217,18 +213,16 @@ final class Hold {
     private void renewAll() {
         turn.lock();
         try {
-            long ttl = renewalTtl();
             long end = deadline();
-            transport.workers.each(Lane.renewal(ttl), names, name -> renewWithNote("renew", name, ttl, end));
-            recordRenewal(ttl);
+            transport.workers.each(lane(), names, name -> renewWithNote("renew", name, options.ttl, end));
+            recordRenewal();
         } finally {
             turn.unlock();
         }
     }
 
-    private synchronized void recordRenewal(long ttl) {
+    private synchronized void recordRenewal() {
         if (state == State.HELD) {
-            latestTtl = ttl;
             reason = "no response";
             warned = false;
         }
@@ -265,7 +259,7 @@ final class Hold {
             check();
             // A failing request must leave time for an automatic renewal.
             long end = now() + Math.min((deadline() - now()) / 2, transport.timeout);
-            transport.workers.each(Lane.renewal(renewalTtl()), names, name -> renewal.send(name, end));
+            transport.workers.each(lane(), names, name -> renewal.send(name, end));
             synchronized (this) {
                 check();
                 commit.run();
@@ -301,11 +295,7 @@ final class Hold {
 
     /** Repeats the note, which corrects the effect of a delayed request. */
     void renewWithNote(String verb, String name, long ttl, long end) {
-        Response response = renew(verb, identify(name).put("note", note), ttl, end);
-        if (response.status == 400 && note != null) { // An older gateway rejects the field.
-            response = renew(verb, identify(name), ttl, end);
-        }
-        requireRenewed(verb, name, response);
+        requireRenewed(verb, name, renew(verb, identify(name).put("note", note), ttl, end));
     }
 
     void requireRenewed(String verb, String name, Response response) {
@@ -317,7 +307,7 @@ final class Hold {
     /** Renews one lock, and records its new deadline or its loss. */
     Response renew(String verb, Fields body, long ttl, long end) {
         String name = body.text("lock_id");
-        Response response = new Call(transport, verb + " \"" + name + "\"", Lane.renewal(renewalTtl()), end)
+        Response response = new Call(transport, verb + " \"" + name + "\"", lane(), end)
             .require(this::check).sendUninterruptibly(PATH, body.putSeconds("ttl", ttl));
         synchronized (this) {
             if (response.status == 409) {

@@ -64,12 +64,12 @@ public abstract class Lease implements AutoCloseable {
         Objects.requireNonNull(note, "note");
         String verb = "set the note of";
         hold.renewNow((name, end) -> {
-            Response response = hold.renew(verb, hold.identify(name).put("note", note), hold.renewalTtl(), end);
-            if (response.hasLease() && !response.has("note") || response.detail().contains("is not a known field")) {
-                throw new HoldfastException(
-                    "cannot " + verb + " \"" + name + "\": the gateway is too old: upgrade the gateway", 0, null);
-            }
+            Response response = hold.renew(verb, hold.identify(name).put("note", note), hold.options.ttl, end);
             hold.requireRenewed(verb, name, response);
+            if (!response.has("note")) {
+                throw new HoldfastException("cannot " + verb + " \"" + name
+                    + "\": the response does not confirm the note: check the gateway's proxy", 0, null);
+            }
         }, () -> hold.note = note);
     }
 
@@ -81,7 +81,7 @@ public abstract class Lease implements AutoCloseable {
      */
     public void extendAtLeast(Duration duration) {
         long time = LockOptions.checkAtLeast(duration);
-        hold.renewNow((name, end) -> hold.renewWithNote("extend", name, Math.max(time, hold.renewalTtl()), end),
+        hold.renewNow((name, end) -> hold.renewWithNote("extend", name, Math.max(time, hold.options.ttl), end),
             () -> hold.keepUntil = Math.max(hold.keepUntil, now() + time));
     }
 

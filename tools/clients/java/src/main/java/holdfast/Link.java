@@ -62,18 +62,13 @@ final class Link {
         return count != 0;
     }
 
-    /** Returns whether the response is complete by the time {@code end}. The call can be repeated. */
-    boolean awaitResponse(long end) throws IOException {
+    void requireResponse(long end) throws IOException {
         boolean inTime = true;
         while (inTime && !parser.isComplete()) {
             receive(end);
             inTime = now() < end;
         }
-        return parser.isComplete();
-    }
-
-    void requireResponse(long end) throws IOException {
-        if (!awaitResponse(end)) {
+        if (!parser.isComplete()) {
             throw new SocketTimeoutException("the request timed out");
         }
     }

@@ -1,7 +1,6 @@
 package holdfast;
 
 import static holdfast.Clock.MILLISECOND;
-import static holdfast.Clock.SECOND;
 import static holdfast.Clock.clamp;
 import static holdfast.Clock.now;
 
@@ -113,10 +112,8 @@ final class Release {
             if (hold.openTicket != null) {
                 body = hold.openTicket.identify(body);
             }
-            if (time >= transport.oldUntil) {
-                body.put("request_id", id).put("outcome", outcome)
-                    .putSeconds("run_time", outcome == null ? 0 : time - hold.started);
-            }
+            body.put("request_id", id).put("outcome", outcome)
+                .putSeconds("run_time", outcome == null ? 0 : time - hold.started);
             String action = "release \"" + name + "\"";
             Response response = new Call(transport, action, Lane.RELEASE, end).sendUninterruptibly(PATH, body);
             if (response.flag("released")) {
@@ -139,36 +136,17 @@ final class Release {
         } catch (LockLostException e) {
             throw e;
         } catch (HoldfastException e) {
-            try {
-                if (e.status() == 400) {
-                    confirm(end);
-                } else if (!deferred) {
-                    throw e;
-                }
-            } finally {
-                releaseAfterPeriod();
+            releaseAfterPeriod();
+            if (!deferred) {
+                throw e;
             }
-        }
-    }
-
-    /** An older gateway or cluster can only confirm that the job still has the lock. */
-    private void confirm(long end) {
-        String name = hold.names.get(0);
-        try {
-            Response response = new Call(transport, "release \"" + name + "\"", Lane.RELEASE, end)
-                .sendUninterruptibly(Hold.PATH, hold.identify(name).putSeconds("ttl", Math.min(hold.earlyTtl, SECOND)));
-            if (response.status == 409 && now() < hold.deadline()) {
-                throw new LockLostException(name, response.detail());
-            }
-        } catch (UnavailableException ignored) {
-            // The lease was valid when the work finished, and expires automatically.
         }
     }
 
     /** Releases a lease that a renewal may have extended beyond the minimum hold time. */
     private void releaseAfterPeriod() {
         long rest = hold.keepUntil - now();
-        if (rest < hold.earlyTtl) {
+        if (rest < hold.options.ttl) {
             String id = requestId();
             transport.workers.after(rest, Lane.RELEASE, () -> sendEach(id, now() + Call.CLEANUP_TIME, null, 0));
         }

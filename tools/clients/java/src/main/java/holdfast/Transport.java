@@ -1,7 +1,5 @@
 package holdfast;
 
-import static holdfast.Clock.SECOND;
-
 import java.util.ArrayList;
 import java.util.EnumMap;
 import java.util.List;
@@ -18,8 +16,6 @@ final class Transport {
     final long timeout;
 
     volatile int first; // The index of the gateway to try first.
-    volatile long waitMax = 3600 * SECOND; // Lowered if a gateway's --wait-max is smaller.
-    volatile long oldUntil; // Until this time, releases omit the fields that an older gateway has rejected.
     volatile long responded; // The time of the latest final response.
     volatile long latency; // The duration of the latest successful attempt, without its wait.
     volatile boolean closing; // Only the cleanup of cancelled acquisitions may continue.

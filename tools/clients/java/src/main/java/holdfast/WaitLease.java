@@ -101,7 +101,7 @@ final class WaitLease {
                 .send(PATH, new Fields().put("wait_id", id).put("cursor", cursor));
             if (response.status == 401 || response.status == 403) {
                 return response;
-            } else if (response.status != 200 || !response.has("ready")) { // An older gateway.
+            } else if (response.status != 200 || !response.has("ready")) { // For example, a proxy's error.
                 misses++;
                 TimeUnit.NANOSECONDS.sleep(interval / missesMax);
             } else if (deliver(response)) {
@@ -147,7 +147,6 @@ final class WaitLease {
             this.ticket = ticket;
         }
 
-        /** An older gateway names the first unknown field, so wait_id comes first. */
         Fields identify(Fields body) {
             return body.copy().put("wait_id", id).put("ticket", ticket);
         }

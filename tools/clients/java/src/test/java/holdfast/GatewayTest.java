@@ -25,7 +25,6 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.Semaphore;
-import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
 
 class GatewayTest extends TransportFixture {
@@ -157,22 +156,6 @@ class GatewayTest extends TransportFixture {
             await(() -> server.ended.get() == (idleTime == HOUR ? 3 : links.size()));
             assertEquals(idleTime == HOUR, pool.reuse() != null);
         }
-    }
-
-    @Test
-    void silentWaitLastsUntilTwoReadinessProbesHaveFailed() throws Exception {
-        var probes = new AtomicInteger();
-        var server = serve(socket -> {
-            while (true) {
-                if (read(socket).startsWith("GET /readyz ")) {
-                    write(socket, probes.incrementAndGet() == 1 ? OK : OK.replace("200", "503"));
-                }
-            }
-        });
-        var failure = assertThrows(SocketTimeoutException.class,
-            () -> gateway("http", server).exchange(Acquisition.ONE, null, new Fields().put("wait", 3600), HOUR));
-        assertEquals("the gateway failed two readiness probes", failure.getMessage());
-        await(() -> probes.get() >= 2 && server.ended.get() == server.accepted.size());
     }
 
     @Test
