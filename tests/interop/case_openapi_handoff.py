@@ -1,4 +1,4 @@
-"""The responses of a handoff conform to the current openapi.json, and their bodies to that of 0.9.0."""
+"""The responses of a handoff conform to the current openapi.json, and to that of the previous release."""
 # seconds: 5
 # sanitized: no
 # released: yes
@@ -26,10 +26,8 @@ def main(t: Test) -> None:
     check(grant, "the poll has no grant")
     g.record.append(["POST", "/locks/wait", 200, poll.headers["content-type"], poll.body.decode(), list(poll.headers)])
     release_and_close_ticket(g, "job", grant["token"])
-    old = Path(released.programs(released.RELEASES["0.9.0"])).parent / "source/packaging/openapi.json"
-    # OpenAPI allows response headers that a document omits, but this validator does not.
-    for document, rows in (current, g.record), (old, [row[:5] for row in g.record]):
-        responses.write_text(json.dumps(rows), encoding="utf-8")
+    responses.write_text(json.dumps(g.record), encoding="utf-8")
+    for document in current, Path(released.programs()).parent / "source/packaging/openapi.json":
         done = subprocess.run(["node", validator, document, responses], stdin=subprocess.DEVNULL, capture_output=True,
                               text=True, timeout=60, check=False)
         equal(done.returncode, 0, f"the validation against {document}: {done.stdout}{done.stderr}")

@@ -5,15 +5,16 @@
 import shutil
 from pathlib import Path
 
-from client_checks import start_service
 from client_drivers import DRIVERS, install, make_repository, run_go
+from client_scenarios import start_gateway, url_of
 from cluster import run_case
 
 
 def main(t):
     project = Path(install(t, "go", make_repository(t))[-1]).parent
     shutil.copy(DRIVERS / "checks_test.go", project)
-    run_go(["test", "-count=1", "-vet=off", ".", "holdfast.invalid/holdfast"], project, **start_service(t))
+    url = url_of(start_gateway(t.cluster(1).start(), "plain"))
+    run_go(["test", "-count=1", "-vet=off", ".", "holdfast.invalid/holdfast"], project, HOLDFAST_URL=url)
 
 
 if __name__ == "__main__":

@@ -199,24 +199,15 @@ def late_acquire_after_the_release_is_refused(t: Trial) -> None:
     t.check_free()
 
 
-def release_names_the_ticket_without_a_request_id(t: Trial) -> None:
-    """A gateway of version 0.5 knows tickets, but rejects request IDs."""
-    handoff = hand_off_in_one_commit(t, fault=lambda operation, body, forward: (
-        (400, {"field": "request_id"}) if "request_id" in body else forward()))
-    handoff.driver.release()
-    handoff.check_ticket_is_named(handoff.releases()[-1])
-    t.check_free()
-
-
-def release_is_retried_at_a_gateway_without_tickets(t: Trial) -> None:
+def retried_release_names_the_ticket(t: Trial) -> None:
     """The first attempt has released the lock, so the retry must not report a loss."""
-    def fail_over(operation, body, forward):
-        if operation == "release" and next(drops, False):
-            return forward() and None
-        return (400, {"field": "wait_id"}) if operation == "release" and "wait_id" in body else forward()
+    def drop_first_response(operation, body, forward):
+        return forward() and None if operation == "release" and next(drops, False) else forward()
 
     drops = iter([True])
-    hand_off_in_one_commit(t, fault=fail_over).driver.release()
+    handoff = hand_off_in_one_commit(t, fault=drop_first_response)
+    handoff.driver.release()
+    handoff.check_ticket_is_named(handoff.releases()[-1])
     t.check_free()
 
 
@@ -238,8 +229,7 @@ SCENARIOS = (renewal_extends_the_first_deadline, deadline_does_not_exceed_the_cl
              set_is_confirmed, pool_is_confirmed, grant_of_another_ticket_is_ignored,
              missing_or_malformed_header_is_ignored, cancel_before_the_response_frees_the_lock,
              cancel_with_the_response_frees_the_lock, late_acquire_after_the_release_is_refused,
-             release_names_the_ticket_without_a_request_id, release_is_retried_at_a_gateway_without_tickets,
-             unconfirmed_grant_can_be_handed_over)
+             retried_release_names_the_ticket, unconfirmed_grant_can_be_handed_over)
 
 
 def main(t) -> None:

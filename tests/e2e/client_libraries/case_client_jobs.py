@@ -13,7 +13,7 @@ lock_any  Acquires one of `names`, or `count` of them, and first prints "granted
 import signal
 
 from client_drivers import LIMIT_S, install_drivers
-from client_job_checks import HOUR, check_hour_left, older_gateway, pool, results
+from client_job_checks import HOUR, check_hour_left, pool, results
 from client_scenarios import run_concurrently, run_scenario, start_gateway, wait_renewal, wait_waiters
 from cluster import check, equal, run_case, wait_for
 from faulty_proxy import FaultyProxy
@@ -49,13 +49,43 @@ def short_job_keeps_its_lock(t):
     check_hour_left(t, t.name)
 
 
-def older_gateway_serves_jobs_and_handovers(t):
-    url = older_gateway(t).url
-    first = t.start(url).held()
-    first.detach(HOUR)
-    t.start(url, op="adopt", owner=first.owner, fence=first.token).held().release()
-    t.start(url, op="run_once", atLeast=HOUR, ttl=5 * HOUR).held().release()
-    check_hour_left(t, t.name)
+def outdated_gateway_is_reported(t):
+    """A call that needs a missing field or route fails with the remedy, and does not retry with a weaker request."""
+    def mock(operation, n, forward):
+        unknown = [field for field in proxy.bodies(operation)[n - 1] if field in missing]
+        if operation in missing:
+            response = 405, {"type": "urn:holdfast:problem:method", "detail": "this path allows only GET, HEAD"}
+        elif unknown:
+            response = 400, {"field": unknown[0], "detail": f"{unknown[0]} {wording} of this request"}
+        else:
+            return forward()
+        rejected.append(operation)
+        return response
+
+    def check_error(line, cause):
+        check(f"{cause}: it may be older than Holdfast 1.0.0: upgrade the gateway" in line, f"the error is {line!r}")
+        equal(len(rejected), 1, f"the number of rejected requests before {line!r}")
+        rejected.clear()
+
+    proxy, rejected, wording = FaultyProxy(t.gateway, mock), [], "is not a known field"
+    missing = {"job", "count", "wait_id", "handover", "request_id", "acquire-all"}
+    check_error(t.start(proxy.url, op="run_once", atLeast=HOUR).expect("error 400"), 'the field "job"')
+    check_error(t.start(proxy.url, op="lock_any", names=pool(t), count=2).expect("error 400"), 'the field "count"')
+    check_error(t.start(proxy.url, op="lock_all", names=pool(t)).expect("error 405"), "this call")
+    t.check_free()
+    equal(tokens(t), {}, "the locks of the pool")
+
+    holder = t.start(proxy.url, op="lock").held()
+    check_error(t.start(proxy.url, wait=HOUR).expect("error 400"), 'the field "wait_id"')
+    check_error(holder.detach(HOUR, "error 400"), 'the field "handover"')
+    adopter = t.start(proxy.url, op="adopt", owner=holder.owner, fence=holder.token)
+    check_error(adopter.expect("error 400"), 'the field "handover"')
+    check("upgrade" not in holder.set_note("x" * 5000, "error 400"), "an invalid value is blamed on the version")
+    missing, wording = {"note", "request_id"}, "is no member"  # The wording of gateways before 0.3.0.
+    check_error(holder.set_note("text", "error 400"), 'the field "note"')
+    holder.process.stdin.close()
+    check_error(holder.expect("error 400"), 'the field "request_id"')
+    equal(t.show().json.get("version"), holder.token, "the token after the rejected release")
 
 
 def failed_job_can_release_its_lock(t):
@@ -67,10 +97,9 @@ def failed_job_can_release_its_lock(t):
 
 
 def break_is_reported_when_the_job_returns(t):
-    for url in None, older_gateway(t).url:
-        job = t.start(url, op="run_once", atLeast=HOUR).held()
-        t.break_lock()
-        job.release("error lost")
+    job = t.start(op="run_once", atLeast=HOUR).held()
+    t.break_lock()
+    job.release("error lost")
 
 
 def at_most_ends_a_hold(t):
@@ -213,19 +242,18 @@ def expired_lease_is_not_adopted(t):
 
 
 def pool_grants_a_free_lock(t):
-    names, proxy = pool(t), FaultyProxy(t.gateway)
+    names = pool(t)
     for name in names[0], names[2]:
         t.gateway.acquire(name, "rival")
-    holder = t.start(proxy.url, op="lock_any", names=names)
+    holder = t.start(op="lock_any", names=names)
     equal(granted(holder), {names[1]: tokens(t).get(names[1])}, "the first grant")
-    waiter = t.start(proxy.url, op="lock_any", names=names, count=1, wait=600)
+    waiter = t.start(op="lock_any", names=names, count=1, wait=600)
     wait_waiters(t.gateway, names[2], 1)
     t.gateway.release(names[2], "rival")
     equal(granted(waiter), {names[2]: tokens(t).get(names[2])}, "the second grant")
     holder.release()
     waiter.release()
     equal(list(tokens(t)), names[:1], "the remaining locks")
-    check(not any("count" in body for _, body in proxy.requests), "an older gateway would reject a count of 1")
 
 
 def count_is_all_or_none(t):
@@ -285,7 +313,7 @@ SCENARIOS = (detached_lock_is_adopted, expired_lease_is_not_adopted, short_job_k
              only_a_busy_lock_skips_the_job, detached_set_stays_held, failed_detach_keeps_the_lock,
              lost_lock_is_not_detached, adoption_needs_owner_and_token, pool_grants_a_free_lock, count_is_all_or_none,
              retried_count_takes_no_more_locks, wrong_count_is_an_error, semaphore_shows_its_limit,
-             older_gateway_serves_jobs_and_handovers, failed_job_can_release_its_lock, at_most_ends_a_hold,
+             outdated_gateway_is_reported, failed_job_can_release_its_lock, at_most_ends_a_hold,
              break_is_reported_when_the_job_returns, name_that_cannot_be_locked_is_an_error, lock_has_one_adopter,
              repeated_release_is_no_loss, retried_release_reports_a_break, adopter_gives_up_after_an_uncertain_detach)
 

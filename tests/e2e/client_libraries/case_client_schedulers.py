@@ -19,7 +19,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from client_drivers import DRIVERS, LIMIT_S, ROOT, install_drivers
-from client_job_checks import HOUR, check_hour_left, older_gateway, pool, results
+from client_job_checks import HOUR, check_hour_left, pool, results
 from client_scenarios import Trial, run_concurrently, run_scenario, start_gateway, wait_waiters
 from cluster import Test, check, equal, run_case, wait_for
 from faulty_proxy import FaultyProxy
@@ -77,11 +77,6 @@ def at_least_applies_to_a_set_after_a_wait(t: Trial) -> None:
     job.held().release()
     for name in names:
         check_hour_left(t, name)
-
-
-def at_least_works_with_an_older_gateway(t: Trial) -> None:
-    t.start(older_gateway(t).url, op="lock", atLeast=HOUR, failed=True).held().release()
-    check_hour_left(t, t.name)
 
 
 def release_within_at_least_reports_a_break(t: Trial) -> None:
@@ -159,9 +154,8 @@ def malformed_owner_stays_text(t: Trial) -> None:
 SCENARIOS = (outage_ends_a_wait_before_the_timeout, call_without_a_wait_outlasts_a_short_outage,
              release_keeps_the_lock_for_at_least, failed_release_keeps_the_lock_for_at_least,
              failed_release_frees_an_ordinary_lock, release_after_at_least_frees_the_lock,
-             at_least_applies_to_a_set_after_a_wait, at_least_works_with_an_older_gateway,
-             release_within_at_least_reports_a_break, negative_at_least_is_an_error, keys_match_the_table,
-             get_returns_expiry_and_waiters, tools_name_the_holder)
+             at_least_applies_to_a_set_after_a_wait, release_within_at_least_reports_a_break,
+             negative_at_least_is_an_error, keys_match_the_table, get_returns_expiry_and_waiters, tools_name_the_holder)
 
 
 def main(t: Test) -> None:

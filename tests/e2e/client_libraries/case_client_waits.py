@@ -132,23 +132,6 @@ def waiter_is_granted_without_polls(t):
     waiter.held().release()
 
 
-def wait_leases_are_used_after_an_upgrade(t):
-    def fault(operation, n, forward):
-        refused = not upgraded.is_set() and "wait_id" in proxy.bodies(operation)[n - 1]
-        return (400, {"field": "wait_id"}) if refused else forward()
-
-    upgraded, proxy = threading.Event(), FaultyProxy(t.own_gateway("--wait-max", "2s"), fault)
-    waiter = queue(t, proxy.url)
-    t.gateway.release(t.name, "rival")
-    waiter.held().release()
-    waiter = queue(t, proxy.url)
-    equal(proxy.bodies("wait"), [], "the polls before the upgrade")
-    upgraded.set()
-    wait_for("a poll", LIMIT_S, lambda: ("wait", 200) in proxy.statuses)
-    t.gateway.release(t.name, "rival")
-    waiter.held().release()
-
-
 def many_waiters_need_few_descriptors(t):
     t.argv = ["prlimit", f"--nofile={DESCRIPTORS}", *t.argv]
     driver = queue(t, position=MANY, op="contend", waits=[7200] * MANY, limit=10, guard=f"{t.name}-guard").held()
@@ -172,7 +155,7 @@ def cancelled_waiters_all_leave_the_queue(t):
 SCENARIOS = (place_is_kept_beyond_wait_max, place_is_kept_across_gateway_restart, place_is_kept_with_frozen_gateway,
              place_is_kept_with_frozen_gateway_behind_balancer, paused_waiter_expires_and_queues_again,
              grant_of_abandoned_waiter_is_released, timeout_leaves_a_shared_wait_lease, rejected_poll_fails_the_waiters,
-             waiter_is_granted_without_polls, wait_leases_are_used_after_an_upgrade)
+             waiter_is_granted_without_polls)
 
 
 def main(t):

@@ -1,7 +1,7 @@
 // Checks of the Node.js client that the shared scenarios cannot express.  case_client_node.py runs them.
 import assert from "node:assert/strict";
 import dns from "node:dns";
-import { getEventListeners, once } from "node:events";
+import { getEventListeners } from "node:events";
 import net from "node:net";
 import os from "node:os";
 import test from "node:test";
@@ -67,15 +67,6 @@ test("concurrent notes on the largest set apply in order, without a warning", as
   assert.doesNotMatch(inspect(locks), /authorization/);
   await locks.release();
   await assert.rejects(locks.setNote("d"), /has been released/);
-});
-
-test("a gateway that rejects notes still renews the lock", async () => {
-  // The proxy accepts one note, rejects the others, and breaks the lock at the first renewal without a note.
-  const lock = await new Client(process.env.DOWNGRADED_URL, { timeout: 60 }).lock("downgraded", LONG);
-  await lock.setNote("first");
-  await assert.rejects(lock.setNote("second"), /upgrade the gateway/);
-  await once(lock.signal, "abort");
-  assert.match(lock.signal.reason.message, /renewal without a note/);
 });
 
 test("a signal that is first read after the release is aborted", async () => {

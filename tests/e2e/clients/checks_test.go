@@ -11,7 +11,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"runtime"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,13 +27,13 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func newClient(variable string) *holdfast.Client {
-	return must(holdfast.New(holdfast.Config{URL: os.Getenv(variable), Timeout: time.Minute}))
+func newClient() *holdfast.Client {
+	return must(holdfast.New(holdfast.Config{URL: os.Getenv("HOLDFAST_URL"), Timeout: time.Minute}))
 }
 
 func TestContextKeepsValuesButNotCancellation(t *testing.T) {
 	type key struct{}
-	client := newClient("HOLDFAST_URL")
+	client := newClient()
 	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), key{}, "value"), time.Hour)
 	locks := []lease{must(client.Lock(ctx, "a", long)), must(client.LockAll(ctx, []string{"b", "c"}, long))}
 	cancel()
@@ -168,7 +167,7 @@ func TestPanicStopsRenewalsOfRunOnce(t *testing.T) {
 		}
 	}()
 	options := holdfast.OnceOptions{AtLeast: time.Hour}
-	must(newClient("HOLDFAST_URL").RunOnce(context.Background(), "once", options, func(lock *holdfast.Lock) error {
+	must(newClient().RunOnce(context.Background(), "once", options, func(lock *holdfast.Lock) error {
 		held = lock
 		panic("failed")
 	}))
@@ -176,26 +175,10 @@ func TestPanicStopsRenewalsOfRunOnce(t *testing.T) {
 
 func TestContextStopsWatch(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
-	watch := newClient("HOLDFAST_URL").Watch(ctx, "watched", holdfast.WatchOptions{})
+	watch := newClient().Watch(ctx, "watched", holdfast.WatchOptions{})
 	must(watch.Next())
 	cancel()
 	if _, err := watch.Next(); !errors.Is(err, context.Canceled) {
 		t.Errorf("Next returned %v", err)
-	}
-}
-
-// The proxy accepts one note, rejects the others, and breaks the lock at the first renewal without a note.
-func TestGatewayThatRejectsNotesStillRenews(t *testing.T) {
-	ctx := context.Background()
-	lock := must(newClient("DOWNGRADED_URL").Lock(ctx, "downgraded", long))
-	if err := lock.SetNote(ctx, "first"); err != nil {
-		t.Fatal(err)
-	}
-	if err := lock.SetNote(ctx, "second"); err == nil || !strings.Contains(err.Error(), "upgrade the gateway") {
-		t.Errorf("SetNote returned %v", err)
-	}
-	<-lock.Context().Done()
-	if !strings.Contains(lock.Err().Error(), "renewal without a note") {
-		t.Error(lock.Err())
 	}
 }

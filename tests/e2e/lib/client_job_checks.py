@@ -4,7 +4,6 @@ from datetime import datetime
 
 from client_scenarios import Trial
 from cluster import check, equal
-from faulty_proxy import FaultyProxy
 
 HOUR = 3600
 
@@ -19,17 +18,6 @@ def check_hour_left(t: Trial, name: str, hours: float = 1) -> None:
 def pool(t: Trial) -> list[str]:
     """The names are not sorted, so that a client cannot match tokens to names by chance."""
     return [f"{t.name}/{member}" for member in "cab"]
-
-
-def older_gateway(t: Trial) -> FaultyProxy:
-    """Return a proxy that rejects the fields of version 0.6."""
-    def reject(operation, n, forward):
-        new = [field for field in proxy.bodies(operation)[n - 1]
-               if field in ("job", "handover", "adopter", "keep", "request_id", "outcome", "run_time")]
-        return (400, {"field": new[0], "detail": f"{new[0]} is not a known field"}) if new else forward()
-
-    proxy = FaultyProxy(t.gateway, reject)
-    return proxy
 
 
 def results(t: Trial) -> list[tuple[bool, bool, bool]]:
