@@ -410,9 +410,11 @@ static int parse(struct program *p, int argc, char **argv, bool is_root, const c
     struct config_file config = {0};
     char *message = NULL;
     int r = path != NULL ? config_file_read_mount(path, &config, &message) : 0;
+    bool is_inherited = p->live_upgrade.fuse_fd >= 0 || p->live_upgrade.is_check;
     if (r == 0)
-        r = options_parse(argc, argv, is_root, p->call.by_mount, path != NULL ? &config : NULL,
-                          &p->options, &message);
+        r = (is_inherited ? options_parse_inherited
+                          : options_parse)(argc, argv, is_root, p->call.by_mount,
+                                           path != NULL ? &config : NULL, &p->options, &message);
     if (r < 0)
         print_error_lines(message);
     else if (p->options.check && !p->options.help && !p->options.version)

@@ -147,8 +147,7 @@ static const struct option_row rows[] = {
      FIELD(persist), .set = set_files},
     {"ttl", "TIME", "set the time to live of leases (30s)", OPTION_DURATION, FIELD(ttl_ms),
      LOCK_TTL_MS_MIN, LOCK_TTL_MS_MAX},
-    {"autorenew, keep", NULL, "renew each lease as long as its holder lives", OPTION_FLAG,
-     FIELD(keep)},
+    {"autorenew", NULL, "renew each lease as long as its holder lives", OPTION_FLAG, FIELD(keep)},
     {"session_ttl", "TIME", "set the session timeout (10s)", OPTION_DURATION, FIELD(session_ttl_ms),
      100, LOCK_TTL_MS_MAX},
     {"timeout", "TIME", "set the timeout of requests to the cluster (10s)", OPTION_DURATION,
@@ -303,6 +302,16 @@ record_setting(struct options *o, const struct option_row *row, const char *name
 
 int options_set(struct options *o, const char *name, const char *value, char **ret_message)
 {
+    if (strcmp(name, "keep") == 0 && value == NULL) {
+        /* Not an unknown option, because -s would ignore it and the leases would then expire. */
+        if (!o->is_inherited)
+            return options_refuse(ret_message, "the option 'keep' was removed; use 'autorenew'");
+        LOG_WARN(
+            "the option 'keep' was removed; replace it with 'autorenew' before the next mount, "
+            "which would fail",
+            "%s", "");
+        name = "autorenew";
+    }
     const struct option_row *row = find_row(name, value != NULL);
     if (row == NULL)
         return strncmp(name, "x-", 2) == 0 ? 0 : -ENOENT;

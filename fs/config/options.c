@@ -321,16 +321,18 @@ static int apply_protect(struct options *o, char **ret_message)
     return r;
 }
 
-int options_parse(int argc,
-                  char **argv,
-                  bool is_root,
-                  bool by_mount,
-                  const struct config_file *config,
-                  struct options *ret,
-                  char **ret_message)
+static int parse(int argc,
+                 char **argv,
+                 bool is_root,
+                 bool by_mount,
+                 bool is_inherited,
+                 const struct config_file *config,
+                 struct options *ret,
+                 char **ret_message)
 {
     bool is_lasting = by_mount || config != NULL;
     struct options o = {
+        .is_inherited = is_inherited,
         .background = is_lasting,
         .guard = is_lasting ? GUARD_LASTING : GUARD_NONE,
         .make_dir = config != NULL,
@@ -366,6 +368,28 @@ int options_parse(int argc,
     }
     *ret = o;
     return 0;
+}
+
+int options_parse(int argc,
+                  char **argv,
+                  bool is_root,
+                  bool by_mount,
+                  const struct config_file *config,
+                  struct options *ret,
+                  char **ret_message)
+{
+    return parse(argc, argv, is_root, by_mount, false, config, ret, ret_message);
+}
+
+int options_parse_inherited(int argc,
+                            char **argv,
+                            bool is_root,
+                            bool by_mount,
+                            const struct config_file *config,
+                            struct options *ret,
+                            char **ret_message)
+{
+    return parse(argc, argv, is_root, by_mount, true, config, ret, ret_message);
 }
 
 void options_deinit(struct options *o)

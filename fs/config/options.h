@@ -58,7 +58,8 @@ struct options {
     bool persist;
     bool release_async; /* unlink(2) returns without waiting for the release to commit. */
     bool take_over;     /* Take over a running mount at `dir`, and allow later takeovers. */
-    /* `keep`: renew each lease automatically while the process that created it, or an ancestor that
+    bool is_inherited;  /* See options_parse_inherited(). */
+    /* `autorenew`: renew each lease while the process that created it, or an ancestor that
      * inherited the lease, is running. */
     bool keep;
     /* Decides who may renew or release a lease whose acquiring process the daemon could not
@@ -117,6 +118,18 @@ int options_parse(int argc,
                   const struct config_file *config,
                   struct options *ret,
                   char **ret_message);
+
+/* Like options_parse(), for a running mount that this program inherits in a live upgrade or a
+ * restart.  Version 1.0.0 may have started it with `keep`, the former name of `autorenew`.  That name
+ * only causes a warning here, because an error after a restart would end the mount and its locks. */
+int options_parse_inherited(int argc,
+                            char **argv,
+                            bool is_root,
+                            bool by_mount,
+                            const struct config_file *config,
+                            struct options *ret,
+                            char **ret_message);
+
 void options_deinit(struct options *o);
 
 /* Return the default data directory for SOURCE `local` (malloc()ed), or NULL if the user has no

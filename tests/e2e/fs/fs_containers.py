@@ -54,7 +54,7 @@ def release_of_others(p):
 
 def test_invisible_callers_are_authorized_by_uid(_):
     """In a DaemonSet or CSI driver the mount cannot see the calling process, so it authorizes by uid."""
-    with ContainedMount("ttl=10m,keep") as m:
+    with ContainedMount("ttl=10m,autorenew") as m:
         with open(os.path.join(m.base, "mount.log"), encoding="utf-8") as f:
             warnings = [line for line in f if "unseen=uid" in line]
         assert len(warnings) == 1 and "level=warn" in warnings[0], warnings

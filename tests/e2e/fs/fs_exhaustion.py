@@ -89,7 +89,7 @@ def test_exited_helpers_use_no_descriptors():
 
 
 def test_exited_ancestors_use_no_descriptors():
-    with FaultyMount("keep") as m, Helper(session=True) as script:
+    with FaultyMount("autorenew") as m, Helper(session=True) as script:
         path = m.path("job")
         pid = int(script.ok(f"""sh -c '(set -C; : > {path}; exec sleep 600) >&- 2>&- & echo $!
                                        until [ -e {path} ]; do sleep 0.01; done'""".replace("\n", ";")))
@@ -103,7 +103,7 @@ def test_exited_ancestors_use_no_descriptors():
 
 
 def test_one_user_cannot_use_up_the_descriptors():
-    with FaultyMount("keep,allow_other") as m, holders() as start:
+    with FaultyMount("autorenew,allow_other") as m, holders() as start:
         os.chmod(m.dir, 0o1777)
         granted = [p for p in (start(m.path(f"greedy{i}"), NOBODY) for i in range(LIMIT // 2)) if p is not None]
         assert LIMIT // 6 < len(granted) <= LIMIT * 2 // 9, len(granted)
@@ -127,7 +127,7 @@ def test_one_user_cannot_use_up_the_descriptors():
 
 
 def test_lease_that_cannot_be_kept_is_refused():
-    with FaultyMount("keep") as m, holders() as start:
+    with FaultyMount("autorenew") as m, holders() as start:
         path = m.path("job")
         # The last fault hides only the holder's parent, which would inherit the lease.
         for error, what in ((errno.EMFILE, "pidfd"), (errno.ENOMEM, "pidfd"), (errno.ENOMEM, "/proc/"),
@@ -142,7 +142,7 @@ def test_lease_that_cannot_be_kept_is_refused():
 
 
 def test_restart_keeps_leases_of_holders_that_cannot_be_inspected():
-    with FaultyMount("keep") as m, holders() as start:
+    with FaultyMount("autorenew") as m, holders() as start:
         path = m.path("job")
         for error, what in ((errno.EMFILE, "pidfd"), (errno.ENOMEM, "all")):
             holder = start(path)
@@ -155,7 +155,7 @@ def test_restart_keeps_leases_of_holders_that_cannot_be_inspected():
 
 
 def test_script_inherits_after_a_failed_restore():
-    with FaultyMount("keep") as m, Helper(session=True) as script:
+    with FaultyMount("autorenew") as m, Helper(session=True) as script:
         path = m.path("job")
         script.ok(f"(set -C; : > {path}; until [ -e {m.base}/exit ]; do sleep 0.01; done) &")
         wait_until(lambda: os.path.lexists(path))

@@ -11,7 +11,7 @@ from cluster import wait_for as wait_until
 from mountlib import Helper, Mount, acquire, check_kept, need_status_of_reaped_processes, say, take, wait_expired
 
 # seconds: 26
-OPTIONS = "keep,ttl=10m"
+OPTIONS = "autorenew,ttl=10m"
 
 # Creates a lock, daemonizes with the file open, and reports the daemon's pid.
 DAEMON = r"""
@@ -173,7 +173,7 @@ def test_released_lease_does_not_affect_the_next_holder(m):
 
 def test_lease_expires_after_the_mount_is_killed(_):
     """Without the mount, the TTL applies even if the creator is alive."""
-    with Mount("keep") as m:
+    with Mount("autorenew") as m:
         p = m.path("left")
         take(p)
         began = time.monotonic()

@@ -113,7 +113,7 @@ def test_partition_and_unmount_signal_exactly_the_job():
 
 
 def test_supervisor_signals_the_job_when_no_daemon_survives():
-    with racing("lost=TERM,keep", "") as race, contextlib.ExitStack() as stack:
+    with racing("lost=TERM,autorenew", "") as race, contextlib.ExitStack() as stack:
         m = race.mounts[0]
         scripts = {shape: stack.enter_context(Script(race, *SHAPES[shape]))
                    for shape in ("command", "orphan", "shell", "lease")}

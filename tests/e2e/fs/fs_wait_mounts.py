@@ -13,7 +13,7 @@ from mountlib import NOBODY, Directory, Mount, at_once, fuse_for_all, in_child
 from progress import in_background
 from races import attempt, check_all, racing
 from stopping_jobs import crash, status_of, upgrade
-from two_hosts import LIMITS, wait_level
+from two_hosts import LIMITS
 from users_mount import UsersMount
 from wait_dirs import Contended, n_waiters, new_hosts, pairs, probe, queue, take, wait_name
 
@@ -51,7 +51,7 @@ def test_holders_and_waiters_survive_a_crash_and_an_upgrade():
             for restart in crash, upgrade:
                 check_survival(*race.hosts(), restart)
 
-    check_all(check, zip(("", "files", "keep", "persist")))
+    check_all(check, zip(("", "files", "autorenew", "persist")))
 
 
 def test_locks_of_a_local_mount_survive_a_crash():
@@ -64,7 +64,6 @@ def test_locks_of_a_tls_mount_survive_a_crash():
         test = Directory(base)
         try:
             cluster = test.cluster(1, tls=True).start()
-            wait_level(cluster, 8)
             check_survival(*new_hosts("d", *(cluster.mount(name, options=LIMITS) for name in "ab")))
         finally:
             problems = test.finish()

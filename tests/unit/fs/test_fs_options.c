@@ -76,10 +76,10 @@ TEST(test_arguments_from_mount_are_parsed)
 {
     struct options o;
     char *sentence;
-    assert_int_equal(
-        parse("a:1 /m -v -n -o rw,nosuid,nodev,_netdev,nofail,x-systemd.automount,ttl=5s,keep,ro",
-              true, &o, &sentence),
-        0);
+    assert_int_equal(parse("a:1 /m -v -n -o "
+                           "rw,nosuid,nodev,_netdev,nofail,x-systemd.automount,ttl=5s,autorenew,ro",
+                           true, &o, &sentence),
+                     0);
     assert_true(o.ttl_ms == 5000 && o.keep);
     assert_true(o.log_level == LOG_LEVEL_DEBUG);
     assert_true(o.fuse.size == 2 && memcmp(o.fuse.data, "ro", 2) == 0);
@@ -147,6 +147,8 @@ TEST(test_invalid_options_are_rejected)
         {"local /m extra", "extra"},
         {"local /m -o unheard_of", "unheard_of"},
         {"local /m -o other=1", "other"},
+        {"local /m -o keep", "use 'autorenew'"},
+        {"local /m -s -o keep", "use 'autorenew'"},
         {"local /m -o ttl=", "ttl"},
         {"local /m -o ttl=fast", "fast"},
         {"local /m -o ttl=9ms", "9ms"},
@@ -312,6 +314,16 @@ TEST(test_flags_differ_when_invoked_by_mount)
     words[5] = "guard_required";
     assert_int_equal(options_parse(6, words, true, true, NULL, &o, &sentence), 0);
     assert_true(o.guard == GUARD_REQUIRED);
+    options_deinit(&o);
+}
+
+TEST(test_inherited_mount_reads_keep_as_autorenew)
+{
+    char line[] = "local /m -o keep", *words[32], *message;
+    struct options o;
+    int n = split(line, words);
+    assert_int_equal(options_parse_inherited(n, words, true, false, NULL, &o, &message), 0);
+    assert_true(o.keep);
     options_deinit(&o);
 }
 
