@@ -30,9 +30,7 @@ struct lease_change {
     bool shortens;
     bool is_exclusive; /* A query has shown that the hold excludes all others. */
     bool unlocks;      /* RELEASE: the hold is a flock or fcntl lock. */
-    /* RELEASE: the previous daemon sent it, for a name that may have had a file. */
-    bool released_file;
-    bool others; /* RELEASE or KEEP by token: the caller does not own the lease. */
+    bool others;       /* RELEASE or KEEP by token: the caller does not own the lease. */
     /* For COMMAND_KEEP: renew the lease automatically while this process lives. The pid is 0 if the
      * process is not known yet. */
     struct process_id holder;

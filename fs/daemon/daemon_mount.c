@@ -136,7 +136,7 @@ void daemon_adopt(struct daemon *d)
     d->fs.arg = d;
     d->fs.root_stale = true;
     d->had_session = true;
-    /* systemd may have started an older version, which cannot read the saved state. */
+    /* systemd may have started another version, which has not checked the saved state. */
     int r = saved_check_compat(d->fs.saved.records);
     if (r == 0)
         r = fs_restore(&d->fs);

@@ -4,8 +4,7 @@
  * The file exists while the lock is held, and is acquired and released like any other lock file. It
  * never becomes a small file and never has a second name, so text written to it is the holder's
  * note, even with `-o files`. The mount's root has no tree lock, because the control directory uses
- * the name there. A cluster below feature level 3 has no tree locks, so the name is then rejected
- * everywhere. */
+ * the name there. */
 #ifndef HOLDFAST_FS_FILE_TREE_LOCK_H
 #define HOLDFAST_FS_FILE_TREE_LOCK_H
 

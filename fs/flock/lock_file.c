@@ -11,10 +11,9 @@
 #define KEY_BYTES (LOCK_COMPONENT_BYTES_MAX + 2 * sizeof(uint64_t))
 
 /* Write the hash key of a target to `key`, and return its size. */
-static size_t key_of(const struct fs *fs, const struct target *target, char *key)
+static size_t key_of(const struct target *target, char *key)
 {
-    uint64_t parent_id = inode_first_directory_id(&fs->inodes, target->parent_id);
-    uint64_t ids[2] = {target->file_id, target->file_id != 0 ? 0 : parent_id};
+    uint64_t ids[2] = {target->file_id, target->file_id != 0 ? 0 : target->parent_id};
     const char *name = target->file_id != 0 ? "" : path_name(target->path);
     size_t size = strnlen(name, LOCK_COMPONENT_BYTES_MAX);
     memcpy(key, ids, sizeof ids);
@@ -28,7 +27,7 @@ struct lock_file *lock_file_find(const struct fs *fs, const struct target *targe
     char key[KEY_BYTES];
     if (fs->lock_files == NULL)
         return NULL;
-    size_t size = key_of(fs, target, key);
+    size_t size = key_of(target, key);
     HASH_FIND(hh, fs->lock_files, key, size, f);
     return f;
 }
@@ -75,7 +74,7 @@ struct lock_file *lock_file_get(struct fs *fs, const struct target *target)
     char key[KEY_BYTES];
     if (f != NULL)
         return f;
-    size_t size = key_of(fs, target, key);
+    size_t size = key_of(target, key);
     f = xcalloc(1, sizeof *f);
     f->key = xmemdup(key, size);
     f->path = xstrdup(target->path);

@@ -11,11 +11,11 @@ bool lock_file_may_move(const struct lock_file *f);
 void lock_file_begin_move(struct lock_file *f);
 
 /* Return true if this mount holds or requests a lock that must stay at `name`, although the cluster
- * would move it with a rename of `file`: one that is tied to the path, or one through a
- * descriptor of a file that no longer has that name.
+ * would move it with a rename of `file`: one through a descriptor of a file that no longer has that
+ * name.
  *
- * The latter lock may have left with its file, which only the cluster knows.  Unless `unsure` is
- * NULL or full, its owner is therefore added to that list (lock_command.absent_owners) instead. */
+ * Such a lock may have left with its file, which only the cluster knows.  Unless `unsure` is full,
+ * its owner is therefore added to that list (lock_command.absent_owners) instead. */
 bool lock_owners_stay_at(const struct fs *fs,
                          const struct target *name,
                          const struct inode *file,

@@ -1,4 +1,4 @@
-/* Saves and restores the stopping jobs, in records that version 0.7.0 can also carry out. */
+/* Saves and restores the stopping jobs. */
 #include "fs/job/internal.h"
 
 #include "fs/saved/saved_fields.h"

@@ -416,8 +416,7 @@ leases_find_former(struct lease_table *t, const char *path, uid_t uid, const str
 
 void leases_pin(struct lease *h)
 {
-    /* A lease that was adopted below feature level 2 cannot become a file anyway. */
-    if (h->use != LEASE_UNPINNED || h->state != LEASE_LIVE || h->n_adopters > 0)
+    if (h->use != LEASE_UNPINNED || h->state != LEASE_LIVE)
         return;
     h->use = LEASE_PINNED;
     lease_changed(h);

@@ -23,7 +23,7 @@ static struct statvfs statvfs_of(const Hf__Counts *counts)
         counts->holds < counts->holds_max ? counts->holds_max - counts->holds : 0;
     uint64_t used = (counts->file_bytes + st.f_bsize - 1) / st.f_bsize;
     uint64_t total = counts->limits != NULL ? counts->limits->file_bytes_max : 0;
-    /* Older nodes do not report their limit on file contents, so assume the default. */
+    /* Until a node has reported its limit on file contents, assume the default. */
     st.f_blocks = (total != 0 ? total : LOCK_FILES_BYTES_MAX) / st.f_bsize;
     st.f_bfree = st.f_bavail = used < st.f_blocks ? st.f_blocks - used : 0;
     return st;

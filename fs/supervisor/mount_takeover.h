@@ -22,7 +22,7 @@
  * other descriptor that the supervisor opens by itself. */
 #define MOUNT_TAKEOVER_FD 200
 /* Descriptor at which the supervisor keeps a copy of its listening socket for the new program.  The
- * socket is not sent in the takeover messages, which must stay compatible with version 0.2.0. */
+ * socket is not sent in the takeover messages, which must stay compatible with version 1.0.0. */
 #define MOUNT_TAKEOVER_SOCKET_FD 201
 
 /* ---- The old program ---- */

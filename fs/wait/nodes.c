@@ -24,7 +24,7 @@ static void pack(const struct saved *s, struct buf *out)
     const struct wait_node *n = (const struct wait_node *)s;
     Saved__Inode m = SAVED__INODE__INIT;
     m.number = n->number;
-    m.kind = INODE_SAVED_WAIT;
+    m.kind = SAVED_WAIT_NODE;
     m.n_lookups = n->n_lookups;
     m.parent = n->directory;
     m.path = pack_binary(bytes_str(n->path));
@@ -155,7 +155,7 @@ void wait_node_forget(struct fs *fs, uint64_t number, uint64_t n_lookups)
 static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
 {
     const Saved__Inode *m = (const Saved__Inode *)message;
-    if (m->kind != INODE_SAVED_WAIT)
+    if (m->kind != SAVED_WAIT_NODE)
         return true;
     if (m->path.len == 0 || wait_node_find(arg, m->number) != NULL)
         return false;
