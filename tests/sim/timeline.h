@@ -37,7 +37,6 @@ struct fact {
     enum lock_kind kind;
     bool is_shared;
     bool follows; /* It is known to lock the file instead of the name. */
-    bool is_old;  /* The waiter may have begun below feature level 4. */
     uint64_t start, end;
     uint64_t file_token; /* For a link to a lease, the token of that lease; otherwise 0. */
 };
@@ -58,7 +57,7 @@ struct facts timeline_at(const struct world *w, size_t state);
 /* Return the set that contains only this path; it is empty if no mount uses the path. */
 uint64_t timeline_name(struct bytes path);
 
-/* Set `follows` and `is_old` of a mount's waiter from the calls of its process
+/* Set `follows` of a mount's waiter from the calls of its process
  * (mount/referent.c). */
 void mount_describe_waiter(struct fact *waiter);
 

@@ -1,6 +1,7 @@
 /* Starts and retires the jobs of one mount, and delivers the mount's signals to them. */
 #include "tests/sim/jobs/job.h"
 
+#include "raftstore/wire/level.h"
 #include "tests/sim/mount/internal.h"
 
 #include <signal.h>
@@ -152,7 +153,7 @@ void sim_jobs_think(struct mount *m, unsigned slot)
     j = m->jobs->slots[slot];
     if (j != NULL && !sim_job_has_exited(j)) {
         program_step(j);
-    } else if (!world_is_quiet(w) && m->site.level >= LOCK_LEVEL_PINS) {
+    } else if (!world_is_quiet(w) && m->site.level >= LEVEL_FLOOR) {
         j = m->jobs->slots[slot] = xcalloc(1, sizeof *j);
         j->mount = m;
         LIST_INSERT_HEAD(&m->jobs->all, j, link);

@@ -105,8 +105,6 @@ bool process_may_have_lost(const struct process *p)
     return p->state == LOCKS && (m->incidents.n_session_losses != p->opened.n_session_losses ||
                                  has_session_expired(m) || has_rename_in_progress(m) ||
                                  m->incidents.n_unknown_renames != p->opened.n_unknown_renames ||
-                                 (p->first_level < LOCK_LEVEL_IDENTITY &&
-                                  m->incidents.n_renames != p->opened.n_renames) ||
                                  (p->was_lease && mount_now_ns(m) >= p->lease_until_ns));
 }
 

@@ -153,12 +153,6 @@ static bool is_by_name(const struct refusal *r, const struct fact *f)
     return !f->follows;
 }
 
-static bool is_old(const struct refusal *r, const struct fact *f)
-{
-    (void)r;
-    return f->is_old;
-}
-
 static bool pins_directory(const struct refusal *r, const struct fact *f)
 {
     (void)r;
@@ -272,13 +266,10 @@ static bool may_have_lost_hold(const struct refusal *r)
     return may_have_lost_lock(r) || (r->process->state == LEASE && may_have_lost_lease(r));
 }
 
-/* A descriptor of a lease follows a remote rename only after a lookup.  So does any descriptor below
- * feature level 4. */
+/* A descriptor of a lease follows a remote rename only after a lookup. */
 static bool may_have_missed_rename(const struct refusal *r)
 {
-    return __builtin_popcountll(r->object.names) > 1 &&
-           (r->process->first_level < LOCK_LEVEL_IDENTITY ||
-            (r->object.is_lease && !r->call->had_locks));
+    return __builtin_popcountll(r->object.names) > 1 && r->object.is_lease && !r->call->had_locks;
 }
 
 static bool holds_removed_file(const struct refusal *r)
@@ -362,12 +353,11 @@ static bool could_not_take_lock(const struct refusal *r, struct referent file)
 }
 
 /* Return true if a process on this mount has requested the name through a descriptor whose file has
- * left it.  Below level 8, the mount cannot tell whether that lock has stayed with the name. */
+ * left it. */
 static bool is_locked_through_former_file(const struct refusal *r)
 {
     const struct mount *m = r->process->mount;
-    if (r->call->level >= LOCK_LEVEL_LIVENESS &&
-        !had(r, with_links(r, r->object), FACT_HOLD | FACT_WAITER, NULL))
+    if (!had(r, with_links(r, r->object), FACT_HOLD | FACT_WAITER, NULL))
         return false;
     for (const struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
         if (p->state != LOCKS || p->files[0].fi.fh == 0 || p->files[0].outlives_name)
@@ -375,26 +365,6 @@ static bool is_locked_through_former_file(const struct refusal *r)
         struct referent o = process_referent(p, p->files[0].ino);
         if ((o.names & r->object.names) != 0 &&
             (o.names != r->object.names || (o.ended & FACT_FILE) != 0))
-            return true;
-    }
-    return false;
-}
-
-/* Return true if a lock call from below feature level 4 may be on its way to the cluster, or its
- * lock has not been released.  The timeline omits such a lock while its session has lapsed. */
-static bool is_requested_by_path(const struct refusal *r)
-{
-    const struct mount *m = r->process->mount;
-    for (const struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
-        const struct kernel_call *c = p->call.pending;
-        uint32_t op = c != NULL ? c->message.head.opcode : 0;
-        /* A failed call cannot be rolled back while the session is lost. */
-        bool awaits_rollback =
-            p->has_orphans && m->incidents.n_session_losses != p->opened.n_session_losses;
-        bool locks = op == FUSE_SETLK || op == FUSE_SETLKW || process_has_locks(p) ||
-                     (p->state == LOCKS && (p->is_lost || awaits_rollback));
-        if (p->first_level < LOCK_LEVEL_IDENTITY && locks &&
-            (r->object.names & NAME_OF_PATH(p->path)) != 0)
             return true;
     }
     return false;
@@ -421,10 +391,6 @@ static bool explains_lookup(const struct refusal *r, int error)
 static bool explains_creation(const struct refusal *r, int error)
 {
     const struct message *m = r->request;
-    /* Below level 4, a creation would also set the attributes of an existing file, so it is fenced. */
-    if (error == ESTALE)
-        return r->call->level < LOCK_LEVEL_IDENTITY && r->process->mount->options.files &&
-               r->process->files[0].fi.fh != 0 && may_have_lost_lock(r);
     return error == EEXIST && (m->head.opcode == FUSE_MKDIR || (m->fi.flags & O_EXCL) != 0) &&
            was_taken(r, r->object);
 }
@@ -445,16 +411,10 @@ static bool explains_lock(const struct refusal *r, int error)
         return may_have_lost_hold(r) || (!p->files[0].outlives_name && is_removed(r));
     if (error == ETIMEDOUT)
         return may_have_lost_unreported_lock(r);
-    if (error == EAGAIN && p->first_level < LOCK_LEVEL_IDENTITY &&
-        had(r, r->object, FACT_FILE, has_links))
-        return true;
-    /* Below feature level 4, the mount requests the name under which it last saw the file. */
-    struct referent asked =
-        p->first_level < LOCK_LEVEL_IDENTITY ? named(r->object.names) : r->object;
     return error == EAGAIN && !r->call->is_blocking && p->want.mode != UNLOCKED &&
            (had(r, r->object, FACT_HOLD | FACT_WAITER, conflicts) ||
             had(r, named(r->object.names), FACT_HOLD | FACT_WAITER, conflicts_without_file) ||
-            had(r, asked, FACT_HOLD | FACT_WAITER, conflicts) || was_tree_locked(r, conflicts));
+            was_tree_locked(r, conflicts));
 }
 
 /* An open in a wait directory has no file yet, so only the loss of its directory makes it stale. */
@@ -478,19 +438,16 @@ static bool cannot_become_lease(const struct refusal *r)
 
 static bool explains_write(const struct refusal *r, int error)
 {
-    bool lacks_files = r->call->level < LOCK_LEVEL_FILES;
-    bool needs_file = lacks_files && (lacked(r, r->object.names, FACT_HOLD) ||
-                                      (r->object.ended & FACT_LEASE) != 0);
     switch (error) {
     case ESTALE:
         return may_have_lost_lock(r) || may_have_lost_lease(r) || is_removed(r) ||
                may_be_detached(r) || touches_lost_lease(r) || writes_to_lost_lease(r) ||
-               bypasses_name_lock(r) || needs_file || cannot_become_lease(r);
+               bypasses_name_lock(r) || cannot_become_lease(r);
     case EPERM:
         return was_held_by_other(r, r->object) ||
-               (r->request->head.opcode == FUSE_SETATTR && (lacks_files || is_of_ended_lease(r)));
+               (r->request->head.opcode == FUSE_SETATTR && is_of_ended_lease(r));
     case ENOENT:
-        return may_have_lost_lease(r) || may_have_missed_rename(r) || needs_file;
+        return may_have_lost_lease(r) || may_have_missed_rename(r);
     case EBUSY:
         return r->process->is_reinstating && had(r, r->object, FACT_HOLD, is_foreign);
     default:
@@ -506,8 +463,7 @@ static bool explains_removal(const struct refusal *r, int error)
     case ESTALE:
         return may_have_lost_lock(r) || may_have_lost_lease(r);
     case EPERM:
-        return was_held_by_other(r, with_links(r, r->object)) ||
-               (r->process->first_level < LOCK_LEVEL_IDENTITY && holds_removed_file(r));
+        return was_held_by_other(r, with_links(r, r->object));
     case EBUSY:
         return was_linked_and_locked_by_name(r, r->object) ||
                (had(r, r->object, FACT_FILE, has_links) && holds_removed_file(r) &&
@@ -527,16 +483,10 @@ static bool explains_rename(const struct refusal *r, int error)
         return was_taken(r, r->target);
     case EBUSY:
         return had(r, source, FACT_HOLD, is_remote) || had(r, source, FACT_LOCK, is_by_name) ||
-               had(r, source, FACT_HOLD, is_in_doubt) || had(r, source, FACT_WAITER, is_old) ||
-               could_not_take_lock(r, source) || is_locked_through_former_file(r) ||
-               is_requested_by_path(r) || was_linked_and_locked_by_name(r, r->target) ||
+               had(r, source, FACT_HOLD, is_in_doubt) || could_not_take_lock(r, source) ||
+               is_locked_through_former_file(r) || was_linked_and_locked_by_name(r, r->target) ||
                had(r, named(names_below(source.names, NULL)), FACT_HOLD | FACT_WAITER,
                    pins_directory);
-    case ENOENT:
-        return r->call->level < LOCK_LEVEL_LIVENESS && was_held_by_other(r, source) &&
-               lacked(r, r->object.names, FACT_FILE);
-    case EPERM:
-        return r->call->level < LOCK_LEVEL_FILES && had(r, source, FACT_DIRECTORY, NULL);
     default:
         return false;
     }
@@ -550,8 +500,7 @@ static bool explains_link(const struct refusal *r, int error)
     case EBUSY:
         return could_not_take_lock(r, r->object) || was_linked_and_locked_by_name(r, r->object);
     case EPERM:
-        return was_held_by_other(r, r->object) ||
-               (r->call->level < LOCK_LEVEL_FILES && lacked(r, r->object.names, FACT_LEASE));
+        return was_held_by_other(r, r->object);
     case ENOENT:
         return is_removed(r) || may_have_lost_lease(r) || may_be_detached(r) ||
                (r->object.file_id == 0 && lacked(r, r->object.names, FACT_ENTRY));
@@ -615,8 +564,7 @@ static bool explains_any_call(const struct refusal *r, int error)
         return now.n_session_losses != before.n_session_losses ||
                (is_change(r) &&
                 (r->process->broken_ns != 0 || (r->call->had_locks && may_have_lost_lock(r)))) ||
-               (now.n_breaks != before.n_breaks &&
-                (r->call->level < LOCK_LEVEL_LIVENESS || now.n_deaths != before.n_deaths));
+               (now.n_breaks != before.n_breaks && now.n_deaths != before.n_deaths);
     case ENOENT:
         return r->has_lost_directory;
     default:
@@ -662,7 +610,7 @@ static void find_operands(struct refusal *r)
 
 static void trace_facts(const struct refusal *r)
 {
-    world_trace(r->world, "level %u, names %llx, file %llu, ended %x, target %llx", r->call->level,
+    world_trace(r->world, "names %llx, file %llu, ended %x, target %llx",
                 (unsigned long long)r->object.names, (unsigned long long)r->object.file_id,
                 r->object.ended, (unsigned long long)r->target.names);
     for (size_t i = r->call->since_state; i <= timeline_now(r->world); i++) {

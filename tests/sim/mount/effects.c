@@ -28,7 +28,6 @@ struct change {
     uint32_t pid;
     enum fence fence;
     bool must_act;
-    bool is_ordered;  /* The call began at LOCK_LEVEL_PRECONDITIONS or above. */
     bool is_unknown;  /* The call has ended without an outcome. */
     uint64_t n_calls; /* The number of the mount's calls at that time; UINT64_MAX if abandoned. */
     uint64_t acted_index; /* The log index of its effect; 0 if it has had none. */
@@ -75,10 +74,7 @@ static uint64_t outage_ns(const struct mount *m)
 static void begin_change(struct process *p, struct change_key key, bool must_act)
 {
     p->change = xmalloc(sizeof *p->change);
-    *p->change = (struct change){.key = key,
-                                 .pid = p->pid,
-                                 .must_act = must_act,
-                                 .is_ordered = p->call.level >= LOCK_LEVEL_PRECONDITIONS};
+    *p->change = (struct change){.key = key, .pid = p->pid, .must_act = must_act};
     LIST_INSERT_HEAD(&p->mount->changes, p->change, link);
     if (!world_is_healed(p->mount->site.world) && process_chance(p, 25))
         world_cut_off(p->mount->site.world, p->mount->site.number, false, outage_ns(p->mount));
@@ -100,7 +96,7 @@ time_t process_changes_attributes(struct process *p)
 
 enum fence process_fence(struct process *p, const struct file *f)
 {
-    if (p->mount->site.level < LOCK_LEVEL_PRECONDITIONS || p->may_inherit)
+    if (p->may_inherit)
         return FENCE_NONE;
     if (f != NULL && p->state == LEASE)
         return p->has_lease ? FENCE_LEASE : FENCE_NONE;
@@ -163,8 +159,7 @@ static void settle_earlier_changes(struct process *p)
 {
     struct change *c, *next;
     LIST_FOREACH_SAFE(c, &p->mount->changes, link, next) {
-        if (c->is_unknown && c->is_ordered && c->n_calls < p->n_call &&
-            !may_have_acted(p->mount, c))
+        if (c->is_unknown && c->n_calls < p->n_call && !may_have_acted(p->mount, c))
             change_free(c);
     }
 }
@@ -174,8 +169,6 @@ static void settle_earlier_changes(struct process *p)
 static bool may_lose_response(const struct process *p, const struct change *c)
 {
     bool has_crashed = p->mount->incidents.n_deaths != p->call.before.n_deaths;
-    if (c->key.kind == CHANGE_MKDIR && !c->is_ordered && c->acted_index != 0)
-        return true; /* Below level 7, the mount looks up the new directory, which may be gone. */
     if (has_crashed && (c->key.kind == CHANGE_WRITE || c->key.kind == CHANGE_TRUNCATE))
         return true;
     /* A process also controls the leases that an exited child of its shell has left. */
@@ -220,7 +213,7 @@ void process_change_returned(struct process *p, int error)
     } else if (error == 0 && c->acted_index != 0) {
         world_acknowledged(m->site.world, c->acted_index);
         c->acted_index = 0; /* Its effect is no longer in doubt. */
-        if (c->is_ordered && c->must_act)
+        if (c->must_act)
             settle_earlier_changes(p);
     }
     change_free(c);
@@ -370,7 +363,7 @@ void mount_on_command(struct mount *m,
     }
     if (n_candidates == 1 && chosen->fence != FENCE_NONE)
         check_fence(m, t, chosen, c, effects);
-    if (n_candidates == 1 && chosen->is_ordered && key.kind == CHANGE_REMOVE)
+    if (n_candidates == 1 && key.kind == CHANGE_REMOVE)
         check_removes_no_locked_file(m, t, c, effects);
     if (chosen->is_unknown)
         change_free(chosen);

@@ -58,7 +58,7 @@ static void check_handle(struct mount *m, const struct handle *h)
 static void check_owner(struct mount *m, const struct handle *h, const struct lock_owner *l)
 {
     CHECK(h->was_locked && !h->closed && l->handle == TAILQ_FIRST(&l->links)->handle);
-    CHECK(l->handle == h || l->ranges.n > 0 || l->lost || l->adopted != NULL);
+    CHECK(l->handle == h || l->ranges.n > 0 || l->lost);
     CHECK(l->replacement != REPLACEMENT_DONE || l->ranges.n > 0);
     CHECK(l->covered_by == NULL || strcmp(l->text, l->covered_by->text) == 0);
     if (l->kind != LOCK_OWNER_FLOCK) /* An fcntl owner can follow any of its descriptors. */

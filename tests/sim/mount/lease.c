@@ -93,7 +93,7 @@ static void on_renewed(struct process *p, const struct answer *a)
     process_expects(p, "renew", a->error, NULL);
     if (a->error != 0)
         return;
-    p->is_pinned |= p->call.level >= LOCK_LEVEL_FILES;
+    p->is_pinned = true;
     if (p->asked_ttl_ms != 0 && !p->may_hold_more)
         p->ttl_ms = p->asked_ttl_ms;
     process_renewed(p);

@@ -237,15 +237,13 @@ static bool has_kept_lease(const struct process *p)
            ((p->may_be_pinned || p->ttl_ms == 0) && p->granted_index <= p->call.since_index);
 }
 
-/* The lock replaces a lease that is not pinned.  Below LOCK_LEVEL_FILES, any lease stands for it. */
+/* The lock replaces a lease that is not pinned. */
 static void on_lease_locked(struct process *p, const struct answer *a)
 {
     process_expects(p, "flock or fcntl of the own lease", a->error, NULL);
     p->is_moving = p->is_converting = false;
     p->has_orphans |= a->error != 0;
-    if (p->mount->site.level < LOCK_LEVEL_FILES && a->error == 0) {
-        p->is_adopted = true;
-    } else if (p->call.level < LOCK_LEVEL_FILES || p->is_adopted || a->error == ESTALE) {
+    if (a->error == ESTALE) {
         process_close_all(p);
     } else if (a->error == ETIMEDOUT || a->error == EIO) {
         p->lease_until_ns = p->ttl_ms = 0; /* The lease lasts only while fsync(2) confirms it. */
@@ -257,8 +255,7 @@ static void on_lease_locked(struct process *p, const struct answer *a)
         p->has_lease = false;
         p->was_lease = true;
         /* If the lease has reached its deadline during the call, the descriptor may be lost. */
-        if (process_locks_first(p) && p->call.level >= LOCK_LEVEL_PINS &&
-            mount_now_ns(p->mount) < p->lease_until_ns)
+        if (process_locks_first(p) && mount_now_ns(p->mount) < p->lease_until_ns)
             process_allow_reinstating(p);
         p->asked[p->want.kind] = true;
         process_take(p, &p->want);

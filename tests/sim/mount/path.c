@@ -65,8 +65,7 @@ static void identify(struct process *p, const struct answer *a)
 void process_created(struct process *p, const struct answer *a)
 {
     struct mount *m = p->mount;
-    if (m->options.files && p->call.level >= LOCK_LEVEL_IDENTITY &&
-        (a->entry.ino & LEASE_INODE) == 0 &&
+    if (m->options.files && (a->entry.ino & LEASE_INODE) == 0 &&
         a->entry.attr.st_ino == world_file_since(m->site.world, world_path(p->path), UINT64_MAX))
         *kernel_file_id(&m->kernel, a->entry.ino) = a->entry.attr.st_ino;
 }
@@ -74,8 +73,7 @@ void process_created(struct process *p, const struct answer *a)
 struct file process_opened(const struct process *p, fuse_ino_t ino, const struct answer *a)
 {
     struct file f = {.ino = ino, .fi = a->fi, .is_creator = a->entry.ino != 0};
-    f.outlives_name = p->mount->options.files && p->call.level >= LOCK_LEVEL_IDENTITY &&
-                      process_file_id(p, &f) != 0;
+    f.outlives_name = p->mount->options.files && process_file_id(p, &f) != 0;
     note_name(p, &f);
     return f;
 }

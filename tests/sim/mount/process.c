@@ -111,7 +111,6 @@ void process_record_call(struct process *p, struct call_record *r, struct kernel
         .outage_ms = r->ends_late ? r->outage_ms : 0,
         .before = mount_incidents(m),
         .since_index = world_acked_index(m->site.world),
-        .level = m->site.level,
         .since_state = r->continues ? r->since_state : timeline_now(m->site.world),
         .had_locks = process_has_locks(p),
         .had_file = process_file_id(p, &p->files[0]) != 0,
@@ -192,16 +191,15 @@ static bool may_lose_session(const struct process *p, const struct call_record *
     return p->mount->incidents.n_session_losses != r->before.n_session_losses;
 }
 
-/* Return true if a lock that the call relies on may have ended.  Below feature level 8 and across a
- * daemon restart, a change relies on every lock of the mount. */
+/* Return true if a lock that the call relies on may have ended.  Across a daemon restart, a change
+ * relies on every lock of the mount. */
 static bool may_lose_fence(const struct process *p, const struct call_record *r)
 {
     const struct incidents *now = &p->mount->incidents;
     return (r->had_locks && process_may_have_lost(p)) ||
            (now->n_lock_losses != r->before.n_lock_losses && now->n_deaths != r->before.n_deaths) ||
            (now->n_breaks != r->before.n_breaks &&
-            (p->broken_ns != 0 || r->level < LOCK_LEVEL_LIVENESS ||
-             now->n_deaths != r->before.n_deaths));
+            (p->broken_ns != 0 || now->n_deaths != r->before.n_deaths));
 }
 
 /* A new daemon that finds the descriptor stale cannot tell whether its predecessor made the change. */
@@ -221,14 +219,11 @@ bool process_has_cause(const struct process *p, const struct call_record *r, int
         return may_time_out(p, r) || may_lose_session(p, r) || may_lose_fence(p, r) ||
                may_outlast_lease(p, r) || p->may_lose_response || may_be_stale_after_crash(p, r) ||
                process_explains(p, r, ETIMEDOUT);
-    case EOPNOTSUPP:
-        return r->level < LOCK_LEVEL_IDENTITY;
     case ENOSPC:
         return now.n_quota_errors != r->before.n_quota_errors;
     case ENOLCK:
         /* A restarted call continues the interrupted request, which may have been refused earlier. */
-        return now.n_quota_errors != 0 ||
-               (r->level < LOCK_LEVEL_IDENTITY && m->site.level >= LOCK_LEVEL_IDENTITY);
+        return now.n_quota_errors != 0;
     case EIO:
         return now.n_deaths - r->before.n_deaths >= DEATHS_MAX;
     case ENOENT:
@@ -520,7 +515,6 @@ static void begin(struct process *p)
         return;
     }
     p->opened = mount_incidents(m);
-    p->first_level = m->site.level;
     p->first_token = world_last_token(m->site.world);
     if (process_chance(p, 15))
         process_change_directory(p);

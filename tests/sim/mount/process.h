@@ -107,7 +107,6 @@ struct call_record {
     bool ends_late;       /* The request has returned an entry, but only after the timeout. */
     bool follows_timeout; /* The previous request of the same system call ended late. */
     uint64_t since_index; /* The newest acknowledged log index when the call began. */
-    uint32_t level;       /* mount.site.level when the call began. */
     bool is_blocking;     /* It waits for a lock without a timeout. */
     uint64_t extra_ms;    /* How much longer than `timeout=` it may take. */
     bool grants_lease;
@@ -192,7 +191,6 @@ struct process {
     bool has_lease;     /* The lease has not become a file, and no release has begun. */
     bool is_moving;     /* A call may be renaming or replacing the lease. */
     bool is_converting; /* That call is flock(2) or fcntl(2). */
-    bool is_adopted;    /* Below feature level 2, the lease may stand for an flock or fcntl lock. */
     bool is_pinned;     /* `renew` or `keep` has succeeded, so the lease must survive a lock. */
     bool may_be_pinned; /* The process has written one of these commands. */
     uint64_t ttl_ms;    /* A lower bound, which is 0 after another client has renewed the lease. */
@@ -224,7 +222,6 @@ struct process {
     /* Fields for states LEASE and LOCKS. */
     bool is_lost;            /* A call has reported the loss of a lock. */
     struct incidents opened; /* When the process began to use `path`. */
-    uint32_t first_level;    /* The feature level at that time. */
     uint64_t first_token;    /* The newest token at that time. */
     uint64_t session_id;     /* The session of the latest grant to the process. */
     uint64_t granted_index;  /* The log index of that grant. */

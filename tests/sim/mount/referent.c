@@ -99,12 +99,10 @@ struct referent process_referent(const struct process *p, fuse_ino_t ino)
 void mount_describe_waiter(struct fact *waiter)
 {
     const struct mount *m = waiter->mount;
-    waiter->is_old = true;
     for (const struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
         if (p->pid != waiter->pid)
             continue;
         waiter->follows = p->files[0].outlives_name && !p->has_orphans;
-        waiter->is_old = p->first_level < LOCK_LEVEL_IDENTITY;
     }
 }
 

@@ -15,8 +15,7 @@ uint64_t process_lease_token(const struct process *p, fuse_ino_t ino)
 
 bool process_locks_first(const struct process *p)
 {
-    return world_locks_first(p->mount->site.world) && !p->mount->options.files &&
-           !p->may_be_pinned && p->mount->site.level >= LOCK_LEVEL_PINS;
+    return world_locks_first(p->mount->site.world) && !p->mount->options.files && !p->may_be_pinned;
 }
 
 void process_allow_reinstating(struct process *p)

@@ -43,8 +43,6 @@ static bool may_time_out(const struct process *p)
 
 static bool has_cause(const struct process *p, int error)
 {
-    if (error == EOPNOTSUPP)
-        return p->first_level < LOCK_LEVEL_LIVENESS;
     if (error == EISDIR)
         return process_explains(p, &p->call, error);
     return (error == ETIMEDOUT && may_time_out(p)) || process_has_cause(p, &p->call, error);
