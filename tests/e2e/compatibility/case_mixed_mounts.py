@@ -1,17 +1,12 @@
 #!/usr/bin/python3
-"""Mounts of a release and of the current build share their locks, on nodes of either version.
-
-    case_mixed_mounts.py BUILDDIR COMMIT
-"""
+"""Mounts of the previous release and of the current build share their locks, on nodes of either version."""
 # seconds: 8
 # released: yes
-# releases: each
 import errno
 import fcntl
 import os
 import shutil
 import subprocess
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import released
@@ -136,65 +131,27 @@ def run_as_user(t, mount):
     equal((done.returncode, done.stderr), (0, ""), "`holdfast run` through the socket of the old mount")
 
 
-def removed_directory_is_not_cached(t, programs):
-    """A 0.3.0 mount resolves a busy directory from memory while it has a name grant from a 0.3.0 leader.
-
-    No later leader of either version may remove the directory before that grant has expired."""
-    c = t.cluster(3)
-    old = released.with_programs(c, programs)
-    for number, version in ((1, old), (2, c), (3, old)):
-        released.start_node(version, c.nodes[number])
-    c.wait_leader()
-    wait_for("the level of name grants", 60, lambda: c.cli_json("status", ok=False)["level"] >= 6, 0.1)
-    reader, remover = (version.mount(name, options="session_ttl=10m,timeout=60s,dircache=1h")
-                       for name, version in (("reader", old), ("remover", c)))
-
-    def transfer(number):
-        wait_for(f"node {number} to lead", 60,
-                 lambda: c.cli("leader", "transfer", number, ok=False).returncode == 0, 0.1)
-
-    transfer(1)
-    for leader in (2, 2, 1, 2):  # An upgrade, no change, a rollback and another upgrade.
-        os.mkdir(remover.path("busy"))
-        end = time.monotonic() + 0.3  # The mount requests a grant after a quarter of a second of use.
-        while time.monotonic() < end:
-            os.path.exists(reader.path("busy/absent"))
-            time.sleep(0.005)
-        transfer(leader)
-        os.rmdir(remover.path("busy"))
-        check(not os.path.exists(reader.path("busy")), f"the old mount sees a directory that node {leader} removed")
-
-
 def main(t):
     t.need_root()
     t.need_fuse()
-    check(t.arguments, "missing argument COMMIT: the release to test with")
-    commit = t.arguments[0]
-    checks = [leases_exclude_the_other_mount, flock_passes_to_the_other_mount, byte_ranges_conflict]
-    has_files_and_trees = released.is_at_least(commit, "0.2.0")
-    if has_files_and_trees:
-        checks += [small_files_are_shared, tree_locks_exclude_the_other_mount]
-    if released.is_at_least(commit, "0.3.0"):
-        checks += [next_flock_holder_sees_changes, renames_under_flock]
+    checks = (leases_exclude_the_other_mount, flock_passes_to_the_other_mount, byte_ranges_conflict,
+              small_files_are_shared, tree_locks_exclude_the_other_mount, next_flock_holder_sees_changes,
+              renames_under_flock)
     c = t.cluster(1)
-    versions = {"old": released.with_programs(c, released.programs(commit)), "new": c}
+    versions = {"old": released.with_programs(c, released.programs()), "new": c}
     for nodes in versions.values():
         node = released.start_node(nodes, c.nodes[1])
         c.wait_leader()
-        if has_files_and_trees:
-            released.wait_newest_level(c)
+        released.wait_newest_level(c)
         old, new = (version.mount(name, options=f"{OPTIONS},host={name}") for name, version in versions.items())
         for function in checks:
             function(old, new)
             function(new, old)
-        if has_files_and_trees:
-            run_as_user(t, old)
+        run_as_user(t, old)
         for mount in (old, new):
             equal(mount.unmount(), 0, f"exit status of the {mount.name} mount")
         equal(node.process.end(), 0, "exit status of the node")
         shutil.rmtree(node.data)
-    if commit == released.RELEASES["0.3.0"]:
-        removed_directory_is_not_cached(t, released.programs(commit))
 
 
 if __name__ == "__main__":

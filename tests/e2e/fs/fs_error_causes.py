@@ -6,15 +6,10 @@ from blocking_calls import Call
 from cluster import wait_for
 from daemon_crash import kill
 from gate import QUERY
-from old_level import NoNameRulesGate, OldLevelGate
 from race_steps import lose
-from races import RequestGate, attempt, outcome, racing
+from races import attempt, outcome, racing
 
 OPTIONS = None
-
-
-class NoFilesGate(OldLevelGate):
-    level = 1
 
 
 def lock_through_ended_lease(host, other_host):
@@ -26,8 +21,8 @@ def lock_through_ended_lease(host, other_host):
     return fd
 
 
-def test_holder_touches_a_descriptor_of_a_lease_below_level_2():
-    with racing(gate_class=NoFilesGate) as race:
+def test_holder_touches_a_descriptor_of_an_ended_lease():
+    with racing() as race:
         os.utime(lock_through_ended_lease(*race.hosts()))
 
 
@@ -46,17 +41,6 @@ def test_holder_stats_a_descriptor_of_a_lease_after_a_file_has_left_the_name():
         held = os.fstat(fd)
         assert held.st_nlink == 1
         assert held.st_ino == os.fstat(a.open("data")).st_ino == os.fstat(fd).st_ino
-
-
-def test_holder_writes_a_note_after_unlocking_its_latest_range_below_level_2():
-    with racing(gate_class=NoFilesGate) as race:
-        a, b = race.hosts()
-        fd = a.open("data", os.O_CREAT | os.O_RDWR)
-        fcntl.lockf(fd, fcntl.LOCK_EX, 1, 0)
-        fcntl.lockf(fd, fcntl.LOCK_EX, 1, 10)
-        fcntl.lockf(fd, fcntl.LOCK_UN, 1, 10)
-        os.write(fd, b"text")
-        assert b"note=text" in b.read("data")
 
 
 def test_attribute_changes_report_a_lock_that_was_lost_through_a_descriptor_of_a_lease():
@@ -174,13 +158,12 @@ def test_holder_unlinks_a_name_that_got_a_file_during_a_failed_rename():
 
 
 def test_rename_leaves_a_lock_at_its_name_after_the_removal_of_a_linked_file():
-    for gate_class in RequestGate, NoNameRulesGate:
-        for crashes in False, True:
-            rename_after_the_removal_of_a_linked_file(gate_class, crashes)
+    for crashes in False, True:
+        rename_after_the_removal_of_a_linked_file(crashes)
 
 
-def rename_after_the_removal_of_a_linked_file(gate_class, crashes):
-    with racing("files", gate_class=gate_class) as race, race.client() as client:
+def rename_after_the_removal_of_a_linked_file(crashes):
+    with racing("files") as race, race.client() as client:
         a, b = race.hosts()
         name = a.lock_name("data")
         client.open_session()

@@ -8,37 +8,32 @@ import signal
 
 from cluster import wait_for
 from daemon_crash import kill
-from old_level import OldLevelGate
 from race_steps import break_lease_during_flock
-from races import EXCL, SHORT_TTL_MS, RequestGate, attempt, check_all, outcome, racing, syscall
+from races import EXCL, SHORT_TTL_MS, attempt, check_all, outcome, racing, syscall
 
-# seconds: 45
+# seconds: 35
 OPTIONS = None
 MS_REMOUNT = 32
 TRY_LOCK = fcntl.LOCK_EX | fcntl.LOCK_NB
 LEASES = tuple(itertools.product(("defaults", "files"), ("job", ".holdfast")))
 
 
-class NoPreconditionGate(OldLevelGate):
-    level = 6
-
-
 @contextlib.contextmanager
-def racing_with_signals(option, gate_class):
+def racing_with_signals(option):
     """Yield a Race, and the list of the loss signals that its gated mount has sent."""
     signals = []
     before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
     try:
-        with racing("ttl=10m,lost=URG," + option, option, gate_class=gate_class) as race:
+        with racing("ttl=10m,lost=URG," + option, option) as race:
             yield race, signals
     finally:
         signal.signal(signal.SIGURG, before)
 
 
-def test_lock_replaces_a_live_lease_below_level_7():
+def test_lock_replaces_a_live_lease():
     def check(lease, operation):
         option, name = lease
-        with racing_with_signals(option, NoPreconditionGate) as (race, signals):
+        with racing_with_signals(option) as (race, signals):
             a, b = race.hosts()
             fd = a.open(name, EXCL)
             assert (attempt(fcntl.flock, fd, operation), attempt(os.fsync, fd)) == ("ok", "ok")
@@ -51,9 +46,9 @@ def test_lock_replaces_a_live_lease_below_level_7():
     check_all(check, itertools.product(LEASES, (TRY_LOCK, fcntl.LOCK_EX)))
 
 
-def test_creator_learns_of_a_break_during_flock_below_level_7():
+def test_creator_learns_of_a_break_during_flock():
     def check(option, name):
-        with racing_with_signals(option, NoPreconditionGate) as (race, signals):
+        with racing_with_signals(option) as (race, signals):
             a, b = race.hosts()
             results = break_lease_during_flock(race, a, name, a.open(name, EXCL))
             assert results == ("EAGAIN" if option == "files" else "ESTALE", "ESTALE", "ESTALE"), results
@@ -63,9 +58,9 @@ def test_creator_learns_of_a_break_during_flock_below_level_7():
     check_all(check, LEASES)
 
 
-def test_creator_does_not_share_the_name_with_its_successor_below_level_7():
+def test_creator_does_not_share_the_name_with_its_successor():
     def check(option, name):
-        with racing_with_signals(option, NoPreconditionGate) as (race, signals):
+        with racing_with_signals(option) as (race, signals):
             a, b = race.hosts()
             fd = a.open(name, EXCL)
             thread = race.gate.start_held(fcntl.flock, fd, TRY_LOCK)
@@ -102,7 +97,7 @@ def test_refused_call_does_not_revive_a_lease_that_another_client_has_released()
         return a.rename, "job", "published"
 
     def check(call, loses_event):
-        with racing_with_signals("files", RequestGate) as (race, signals):
+        with racing_with_signals("files") as (race, signals):
             a, b = race.hosts()
             fd = a.open("job", EXCL)
             thread = race.gate.start_held(*call(a, fd))
@@ -116,9 +111,9 @@ def test_refused_call_does_not_revive_a_lease_that_another_client_has_released()
 
 
 def test_creator_does_not_wait_behind_its_successor():
-    def check(gate_class, lease, fault):
+    def check(lease, fault):
         option, name = lease
-        with racing_with_signals(option, gate_class) as (race, signals):
+        with racing_with_signals(option) as (race, signals):
             a, b = race.hosts()
             fd = a.open(name, EXCL)
             thread = race.gate.start_held(fcntl.flock, fd, fcntl.LOCK_EX)
@@ -129,12 +124,12 @@ def test_creator_does_not_wait_behind_its_successor():
             wait_for(lambda: signals)
             assert (outcome(thread), attempt(os.fsync, fd), attempt(os.fsync, successor)) == ("ESTALE", "ESTALE", "ok")
 
-    check_all(check, itertools.product((NoPreconditionGate, RequestGate), LEASES, (None, "lost event", "crash")))
+    check_all(check, itertools.product(LEASES, (None, "lost event", "crash")))
 
 
 def test_holder_that_waits_through_another_descriptor_learns_of_the_loss_and_gets_the_lock():
-    def check(gate_class, name, loses_event):
-        with racing_with_signals("defaults", gate_class) as (race, signals):
+    def check(name, loses_event):
+        with racing_with_signals("defaults") as (race, signals):
             a, b = race.hosts()
             fd = a.open(name, os.O_CREAT | os.O_RDWR)
             a.close(a.open(name, EXCL))
@@ -149,7 +144,7 @@ def test_holder_that_waits_through_another_descriptor_learns_of_the_loss_and_get
             assert outcome(thread) == "ok"
             assert attempt(fcntl.flock, b.open(name, os.O_CREAT | os.O_RDWR), TRY_LOCK) == "EAGAIN"
 
-    check_all(check, itertools.product((NoPreconditionGate, RequestGate), ("job", ".holdfast"), (False, True)))
+    check_all(check, itertools.product(("job", ".holdfast"), (False, True)))
 
 
 def test_late_query_response_does_not_extend_a_lease_during_its_replacement():

@@ -2,9 +2,8 @@
 import fcntl
 import os
 
-from old_level import NoNameRulesGate
 from race_steps import lose
-from races import RequestGate, attempt, outcome, racing
+from races import attempt, outcome, racing
 
 OPTIONS = None
 
@@ -21,20 +20,19 @@ def open_removed_file(a, b):
 
 
 def test_rename_leaves_a_waiter_through_a_removed_file_at_its_name():
-    for gate_class in RequestGate, NoNameRulesGate:
-        with racing(gate_class=gate_class) as race:
-            a, b = race.hosts()
-            fd = open_removed_file(a, b)
-            remote = b.flock("new/data")
-            waiter = race.queue(fcntl.flock, fd, fcntl.LOCK_EX)
-            rename = race.gate.start_held(a.rename, "new/data", "aside")
-            fcntl.flock(remote, fcntl.LOCK_UN)
-            race.gate.release()
-            waiter.returned()
-            assert outcome(rename) == "EBUSY"
-            assert attempt(fcntl.flock, b.open("new/data"), fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN"
-            fcntl.flock(fd, fcntl.LOCK_UN)
-            a.rename("new/data", "aside")
+    with racing() as race:
+        a, b = race.hosts()
+        fd = open_removed_file(a, b)
+        remote = b.flock("new/data")
+        waiter = race.queue(fcntl.flock, fd, fcntl.LOCK_EX)
+        rename = race.gate.start_held(a.rename, "new/data", "aside")
+        fcntl.flock(remote, fcntl.LOCK_UN)
+        race.gate.release()
+        waiter.returned()
+        assert outcome(rename) == "EBUSY"
+        assert attempt(fcntl.flock, b.open("new/data"), fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN"
+        fcntl.flock(fd, fcntl.LOCK_UN)
+        a.rename("new/data", "aside")
 
 
 def test_holder_through_a_removed_file_unlinks_its_name():

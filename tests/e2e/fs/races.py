@@ -54,14 +54,10 @@ class RequestGate(Gate):
             with self.mutex:
                 passes = self.admit(link, source, frame)
             if passes and link in self.links:
-                super().forward(link, source, target, self.rewrite(frame) if source is link.node else frame)
+                super().forward(link, source, target, frame)
             elif passes:
                 target.sendall(frame)
         self.partial[source] = data
-
-    def rewrite(self, frame):
-        """Return the frame that the mount receives instead of this frame from the node."""
-        return frame
 
     def admit(self, link, source, frame):
         """Return whether the frame can be forwarded now."""
@@ -217,14 +213,14 @@ class Race:
 
 
 @contextlib.contextmanager
-def racing(options="", other_options=None, gate_class=RequestGate, mount_class=Mount):
+def racing(options="", other_options=None, mount_class=Mount):
     """Yield a Race.  The other mount has the same options unless `other_options` is given."""
     def with_host(host, more):
         return ",".join(filter(None, ("host=" + host, more)))
 
     with tempfile.TemporaryDirectory(prefix="holdfast-fs-") as base:
         raft, front, behind = free_ports(3)
-        gate = gate_class()
+        gate = RequestGate()
         gate.listen(front, behind)
         node = Node(base, (raft, front), ("--listen", f"127.0.0.1:{raft},127.0.0.1:{behind}"))
         try:
