@@ -120,8 +120,9 @@ int options_parse(int argc,
                   char **ret_message);
 
 /* Like options_parse(), for a running mount that this program inherits in a live upgrade or a
- * restart.  Version 1.0.0 may have started it with `keep`, the former name of `autorenew`.  That name
- * only causes a warning here, because an error after a restart would end the mount and its locks. */
+ * restart.  Version 1.0.0 may have started it with `keep`, the former name of `autorenew`.  That
+ * name only causes a warning here, because an error after a restart would end the mount and its
+ * locks. */
 int options_parse_inherited(int argc,
                             char **argv,
                             bool is_root,

@@ -6,8 +6,8 @@
 #include "raftstore/base/records.h"
 
 /* Check that every record has a known kind and can be parsed, and that the mount's last daemon was
- * of version 1.0.0 or later.  The client library's records are skipped.  Every daemon that resumes a
- * mount runs this check, also after a crash, and a refusal then ends the mount.
+ * of version 1.0.0 or later.  The client library's records are skipped.  Every daemon that resumes
+ * a mount runs this check, also after a crash, and a refusal then ends the mount.
  *
  * Return: 0, or -EBADMSG after logging the reason. */
 int saved_check_compat(const struct records *r);
