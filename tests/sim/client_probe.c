@@ -34,17 +34,10 @@ static unsigned current_path(const struct world *w)
     return (unsigned)((w->probe.step / WAYS + w->options.seed) % ALL_PATHS);
 }
 
-static bool is_possible(const struct world *w, const struct lock_table *t)
+static bool is_possible(const struct world *w)
 {
     const struct way *way = current_way(w);
-    struct lock_node_view node = lock_lookup(t, bytes_str(world_path(current_path(w))));
-    /* This client sends no file IDs.  Below feature level 8, its flock and fcntl requests do not evict
-     * an expired session that holds the file under another name. */
-    if (lock_level(t) < LOCK_LEVEL_LIVENESS && w->probe.token == 0 && !way->is_lease &&
-        way->kind != LOCK_KIND_API && node.file.n_links > 1 && node.n_holds > 0)
-        return false;
-    return current_path(w) != TREE ||
-           (lock_level(t) >= LOCK_LEVEL_TREES && way->kind == LOCK_KIND_API && way->limit == 0);
+    return current_path(w) != TREE || (way->kind == LOCK_KIND_API && way->limit == 0);
 }
 
 bool probe_is_done(const struct world *w)
@@ -55,7 +48,7 @@ bool probe_is_done(const struct world *w)
 void probe_act(struct world *w, struct client *c)
 {
     const struct lock_table *t = world_table(w);
-    while (!probe_is_done(w) && !is_possible(w, t))
+    while (!probe_is_done(w) && !is_possible(w))
         w->probe.step++;
     if (probe_is_done(w))
         return;
