@@ -6,6 +6,7 @@
 #include "fs/command/lease_acquire.h"
 #include "fs/command/small_file_create.h"
 #include "fs/fuse/reply.h"
+#include "fs/inode/path.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/loss/lost_walk.h"
 #include "fs/ops/ops.h"
@@ -24,7 +25,9 @@ void ops_symlink(fuse_req_t req, const char *text, fuse_ino_t parent, const char
         inotify_reply_create(req, parent, name, S_IFLNK);
         return;
     }
-    if (fuse_request_fs(req)->options->persist && strcmp(name, LOCK_COMPONENT_RESERVED) != 0) {
+    const struct options *o = fuse_request_fs(req)->options;
+    bool is_lock = !o->persist && (o->files || path_names_lock_file(name));
+    if (!is_lock && strcmp(name, LOCK_COMPONENT_RESERVED) != 0) {
         small_file_create_symlink(req, parent, name, text);
         return;
     }
