@@ -48,8 +48,8 @@ bool process_inherits(struct process_job successor, struct process_job ended, en
 {
     if (end == PROCESS_KILLED)
         return false;
-    if (successor.group != 0 && successor.group == ended.group)
-        return true;
-    return end == PROCESS_ENDED_WELL && successor.session != 0 &&
-           successor.session == ended.session;
+    /* A group or session that began outside the PID namespace has the ID 0.  A process cannot join
+     * such a group, so it has got it from its ancestors. */
+    return successor.group == ended.group ||
+           (end == PROCESS_ENDED_WELL && successor.session == ended.session);
 }

@@ -443,8 +443,13 @@ TEST(test_lease_inheritance_rules)
         {{3, 3}, {7, 3}, PROCESS_KILLED, false},
         /* A launcher and its daemon. */
         {{3, 3}, {7, 7}, PROCESS_ENDED_WELL, false},
-        /* Groups outside the pid namespace are indistinguishable. */
-        {{0, 0}, {0, 0}, PROCESS_ENDED_WELL, false},
+        /* The group or session began outside the PID namespace, as under `unshare --pid --fork`. */
+        {{0, 0}, {0, 0}, PROCESS_ENDED_WELL, true},
+        {{0, 0}, {0, 0}, PROCESS_FAILED, true},
+        {{0, 0}, {0, 0}, PROCESS_KILLED, false},
+        {{0, 0}, {7, 0}, PROCESS_ENDED_WELL, true},
+        {{0, 0}, {7, 0}, PROCESS_FAILED, false},
+        {{0, 0}, {7, 7}, PROCESS_ENDED_WELL, false},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
         if (process_inherits(cases[i].heir, cases[i].ended, cases[i].end) != cases[i].inherits)
