@@ -8,6 +8,7 @@
 #include "raftstore/base/version.h"
 #include "raftstore/telemetry/user_counts.h"
 
+#include <errno.h>
 #include <string.h>
 
 struct control_counts control_count(struct fs *fs)
@@ -51,6 +52,19 @@ static void add_operations(const struct fuse_stats *t, struct buf *out)
     }
     prometheus_single(out, "holdfast_mount_operations_pending", "gauge",
                       "FUSE requests that await a reply.", t->n_pending);
+}
+
+/* An outage always has a sample, even if 0, because rate() needs a starting value. */
+static void add_try_flock_errors(const struct fuse_stats *t, struct buf *out)
+{
+    struct prometheus p = prometheus_begin(
+        out, "holdfast_mount_try_flock_errors_total", "counter",
+        "Failed non-blocking flock calls that reported a busy lock, by real error.");
+    for (uint32_t e = 1; e < FUSE_STATS_ERRNOS; e++) {
+        const char *name = strerrorname_np((int)e);
+        if (t->try_flock_errors[e] > 0 || e == ETIMEDOUT)
+            prometheus_labelled(&p, "error", name != NULL ? name : "other", t->try_flock_errors[e]);
+    }
 }
 
 /* ---- Session and holds ------------------------------------------------------------------ */
@@ -141,6 +155,7 @@ void control_metrics(struct fs *fs, struct buf *out)
     struct client_info info = client_info(fs->client);
     add_info(fs, out);
     add_operations(&fs->stats, out);
+    add_try_flock_errors(&fs->stats, out);
     client_metrics(fs->client, out);
     add_session(fs->control, &info, out);
     add_holds(fs, out);

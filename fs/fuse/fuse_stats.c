@@ -58,6 +58,13 @@ void fuse_stats_deinit(struct fuse_stats *t)
     *t = (struct fuse_stats){0};
 }
 
+static uint32_t index_of_errno(uint32_t error)
+{
+    /* Linux does not assign 41 and 58. */
+    bool is_named = error < FUSE_STATS_ERRNOS - 1 && error != 41 && error != 58;
+    return is_named ? error : FUSE_STATS_ERRNOS - 1;
+}
+
 /* Count a completed request.  Unnamed opcodes share one counter, as do unnamed errnos, so that no
  * two metrics have the same labels. */
 static void
@@ -65,12 +72,9 @@ count(struct fuse_stats *t, const struct fuse_stats_slot *s, uint32_t error, uin
 {
     uint32_t opcode = s->opcode < FUSE_STATS_OPCODES && names[s->opcode] != NULL ? s->opcode : 0;
     struct fuse_stats_kind **kind = &t->kinds[opcode];
-    bool named =
-        /* Linux does not assign 41 and 58. */
-        error < FUSE_STATS_ERRNOS - 1 && error != 41 && error != 58;
     if (*kind == NULL)
         *kind = xcalloc(1, sizeof **kind);
-    (*kind)->counts[named ? error : FUSE_STATS_ERRNOS - 1]++;
+    (*kind)->counts[index_of_errno(error)]++;
     buckets_add(&(*kind)->took, now_ns - s->begin_ns);
 }
 
@@ -158,6 +162,11 @@ void fuse_stats_reply(struct fuse_stats *t, uint64_t unique, uint32_t error, uin
             return;
         }
     }
+}
+
+void fuse_stats_try_flock_error(struct fuse_stats *t, uint32_t error)
+{
+    t->try_flock_errors[index_of_errno(error)]++;
 }
 
 const char *fuse_stats_name(uint32_t opcode)

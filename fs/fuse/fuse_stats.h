@@ -34,6 +34,8 @@ struct fuse_stats {
     size_t n_slots;                /* A power of two, or 0. */
     size_t n_pending;
     struct fuse_stats_slot now; /* The request being processed. */
+    /* Non-blocking flock requests that got EWOULDBLOCK, by the errno that it replaced. */
+    uint64_t try_flock_errors[FUSE_STATS_ERRNOS];
 };
 
 /* Free the statistics.  No init function is needed: a zeroed struct is valid and empty. */
@@ -48,6 +50,9 @@ void fuse_stats_end(struct fuse_stats *t);
  * @unique: the request ID; ignored if it is 0 or unknown.
  * @error: 0 or a positive errno. */
 void fuse_stats_reply(struct fuse_stats *t, uint64_t unique, uint32_t error, uint64_t now_ns);
+
+/* Count the positive errno of a non-blocking flock that is reported as a busy lock. */
+void fuse_stats_try_flock_error(struct fuse_stats *t, uint32_t error);
 
 /* Return the name of a FUSE opcode, or "other" if it has none. */
 const char *fuse_stats_name(uint32_t opcode);

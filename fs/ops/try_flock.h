@@ -1,11 +1,14 @@
-/* On a `files` mount, makes a non-blocking flock(2) fail only with EWOULDBLOCK, because .NET continues as
- * the holder after any other error.  fs/recovery applies the same rule after a daemon crash. */
+/* Makes a non-blocking flock(2) report its failures as EWOULDBLOCK, because .NET continues as the
+ * holder after any other error.  The real error is logged and counted.  Without `-o files`, a
+ * descriptor whose lock is lost keeps ESTALE, so that a loop on that descriptor ends.
+ *
+ * fs/recovery applies the same rule after a daemon crash. */
 #ifndef HOLDFAST_FS_OPS_TRY_FLOCK_H
 #define HOLDFAST_FS_OPS_TRY_FLOCK_H
 
 #include "fs/core/fs.h"
 
-/* Wrap the FLOCK handler if the mount has `files`. */
+/* Wrap the FLOCK handler. */
 void try_flock_install(struct fs *fs, struct fuse_lowlevel_ops *ops);
 
 #endif

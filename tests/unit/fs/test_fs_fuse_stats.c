@@ -136,3 +136,15 @@ TEST(test_bucket_upper_bounds_are_inclusive)
         strstr(text, "h_sum{a=\"x\",b=\"y\"} 0.000000007\nh_count{a=\"x\",b=\"y\"} 3\n"));
     buf_deinit(&out);
 }
+
+TEST(test_try_flock_errors_are_counted_by_errno)
+{
+    struct fuse_stats t = {0};
+    fuse_stats_try_flock_error(&t, ETIMEDOUT);
+    fuse_stats_try_flock_error(&t, ETIMEDOUT);
+    fuse_stats_try_flock_error(&t, 41); /* Linux does not assign this errno. */
+    fuse_stats_try_flock_error(&t, 4000);
+    assert_int_equal(t.try_flock_errors[ETIMEDOUT], 2);
+    assert_int_equal(t.try_flock_errors[FUSE_STATS_ERRNOS - 1], 2);
+    fuse_stats_deinit(&t);
+}
