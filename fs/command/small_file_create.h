@@ -9,7 +9,7 @@
 void small_file_create_regular(
     fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *fi);
 
-/* Handle SYMLINK on a mount with `-o persist`, where a symbolic link is not a lock and exists until
+/* Handle SYMLINK for a symbolic link that is not a lock (fs/inode/name_kind.h), and so exists until
  * it is removed. */
 void small_file_create_symlink(fuse_req_t req,
                                fuse_ino_t parent,

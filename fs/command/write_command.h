@@ -12,6 +12,11 @@
 
 #include <stdint.h>
 
+/* Fencing tokens start at the time in microseconds since 1970, so they have 16 digits from 2001 on.
+ * A shorter number, as in "release 2024", does not make text a command. */
+#define COMMAND_TOKEN_DIGITS 16u
+#define COMMAND_TOKEN_MIN    UINT64_C(1000000000000000)
+
 enum command_verb {
     COMMAND_NOTE,
     COMMAND_RENEW,

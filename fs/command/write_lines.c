@@ -6,9 +6,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define BOM          "\xef\xbb\xbf"
-#define OPEN_MAX     (2 * LOCK_NOTE_BYTES_MAX + 8) /* Longer than any valid note with CRLF. */
-#define TOKEN_DIGITS 16u /* Fencing tokens start at the time in microseconds. */
+#define BOM      "\xef\xbb\xbf"
+#define OPEN_MAX (2 * LOCK_NOTE_BYTES_MAX + 8) /* Longer than any valid note with CRLF. */
 
 /* ---- Text ---- */
 
@@ -187,7 +186,7 @@ static bool is_incomplete(struct bytes line, struct write_context context)
         return isdigit(byte_at(last, 0)) && consists_of(last, "0123456789.dhms");
     if (context.needs_token && command.token == 0)
         return true;
-    return last.size > 0 && last.size < TOKEN_DIGITS && consists_of(last, "0123456789");
+    return last.size > 0 && last.size < COMMAND_TOKEN_DIGITS && consists_of(last, "0123456789");
 }
 
 static void add_open_command(struct write_plan *p,

@@ -7,7 +7,7 @@
 /* tests/lint/referents compares this table with the one in docs/internals/mount.md. */
 /* clang-format off */
 static const unsigned transitions[][ON_NARROW + 1] = {
-    [REFERENT_NAME]        = {[ON_BIND] = TO(INODE), [ON_UNLINK] = TO(UNLINKED), [ON_TRUNCATE] = TO(NEW_NAME)},
+    [REFERENT_NAME]        = {[ON_BIND] = TO(INODE), [ON_UNLINK] = TO(UNLINKED), [ON_CREATE] = TO(NEW_NAME)},
     [REFERENT_NEW_NAME]    = {[ON_BIND] = TO(INODE), [ON_UNLINK] = TO(UNLINKED), [ON_USE] = TO(NAME),
                               [ON_CLOSE] = TO(STORING)},
     [REFERENT_STORING]     = {[ON_BIND] = TO(INODE), [ON_UNLINK] = TO(UNLINKED), [ON_STORED] = TO(NAME)},

@@ -45,4 +45,8 @@ void lease_lock_adopt(struct lock_owner *l, struct lease *lease);
 /* Start the lease's waiters again, a few in each later turn of the event loop. */
 void lease_lock_wake(struct fs *fs, struct lease *lease);
 
+/* Return the live lease that a lock request through `h` turns into a file, or NULL. */
+struct lease *
+lease_lock_find_replaced(const struct handle *h, uid_t uid, struct process_id process);
+
 #endif

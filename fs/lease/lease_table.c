@@ -203,6 +203,7 @@ static struct lease *lease_new(struct lease_table *t, const char *path, uint64_t
 {
     struct lease *h = xcalloc(1, sizeof *h);
     h->token = h->file_id = token;
+    h->stores_text = !t->has_commands;
     h->table = t;
     h->at = path_get(t, path);
     h->n_refs = 1;

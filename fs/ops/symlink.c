@@ -1,12 +1,13 @@
 /* FUSE handlers for SYMLINK and READLINK. Programs such as Emacs lock by creating a symbolic link,
- * whose target is stored as the lease's note. */
+ * whose target is stored as the lease's note.  fs/inode/name_kind.h decides which links are locks. */
 #include "fs/command/small_file_change.h"
 
 #include "fs/cluster/cluster_rpc.h"
+#include "fs/cluster/pending_commands.h"
 #include "fs/command/lease_acquire.h"
 #include "fs/command/small_file_create.h"
 #include "fs/fuse/reply.h"
-#include "fs/inode/path.h"
+#include "fs/inode/name_kind.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/loss/lost_walk.h"
 #include "fs/ops/ops.h"
@@ -18,6 +19,20 @@
 #include <errno.h>
 #include <stdlib.h>
 
+/* Return true if the previous daemon has requested a lease for this call, as version 1.0.0 does for
+ * every name.  The replayed call would otherwise conflict with that lease. */
+static bool was_sent_as_lease(struct fs *fs, fuse_ino_t parent, const char *name)
+{
+    struct inode *directory;
+    char *path;
+    if (fs->pending_commands == NULL ||
+        inode_child(&fs->inodes, parent, name, &directory, &path) < 0)
+        return false;
+    const struct pending_command *old = pending_commands_find(fs, LOCK_OP_ACQUIRE, path, NULL);
+    free(path);
+    return old != NULL && old->command->kind == LOCK_KIND_SYMLINK;
+}
+
 void ops_symlink(fuse_req_t req, const char *text, fuse_ino_t parent, const char *name)
 {
     struct bytes note = bytes_str(text);
@@ -25,9 +40,9 @@ void ops_symlink(fuse_req_t req, const char *text, fuse_ino_t parent, const char
         inotify_reply_create(req, parent, name, S_IFLNK);
         return;
     }
-    const struct options *o = fuse_request_fs(req)->options;
-    bool is_lock = !o->persist && (o->files || path_names_lock_file(name));
-    if (!is_lock && strcmp(name, LOCK_COMPONENT_RESERVED) != 0) {
+    struct fs *fs = fuse_request_fs(req);
+    if (name_kind_after(fs->options, NAME_FREE, CALL_SYMLINK, name) == NAME_FILE &&
+        !was_sent_as_lease(fs, parent, name)) {
         small_file_create_symlink(req, parent, name, text);
         return;
     }

@@ -5,7 +5,10 @@
 #include "fs/flock/lock_owner.h"
 #include "fs/fuse/reply.h"
 #include "fs/watch/poller.h"
+#include "raftstore/wire/pack.h"
 #include "tests/unit/support/test.h"
+
+#include "saved.pb-c.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -185,17 +188,17 @@ TEST(each_state_survives_a_restart)
         enum referent_kind before, after;
     } cases[] = {
         {.before = REFERENT_NAME},
-        {.events = {ON_BIND, ON_BIND, ON_TRUNCATE}, .before = REFERENT_NEW_NAME},
-        {.events = {ON_TRUNCATE, ON_USE, ON_CLOSE}, .before = REFERENT_NAME},
+        {.events = {ON_BIND, ON_BIND, ON_CREATE}, .before = REFERENT_NEW_NAME},
+        {.events = {ON_CREATE, ON_USE, ON_CLOSE}, .before = REFERENT_NAME},
         /* The restarted daemon replays the FLUSH. */
-        {.events = {ON_BIND, ON_TRUNCATE, ON_CLOSE},
+        {.events = {ON_BIND, ON_CREATE, ON_CLOSE},
          .before = REFERENT_STORING,
          .after = REFERENT_NEW_NAME},
         {.is_lease = true, .is_own = true, .before = REFERENT_OWN_LEASE},
         {.is_lease = true, .before = REFERENT_OTHER_LEASE},
         {true, true, true, {ON_CONVERT}, REFERENT_CONVERTING},
         {true, true, false, {ON_CONVERT, ON_REFUSE}, REFERENT_OWN_LEASE},
-        {.is_bound = true, .events = {ON_NARROW, ON_BIND, ON_TRUNCATE}, .before = REFERENT_FILE},
+        {.is_bound = true, .events = {ON_NARROW, ON_BIND, ON_CREATE}, .before = REFERENT_FILE},
         {.is_bound = true, .events = {ON_UNLINK}, .before = REFERENT_UNLINKED},
         {.events = {ON_UNLINK, ON_RELEASE, ON_UNLINK}, .before = REFERENT_RELEASED},
         {.events = {ON_UNLINK, ON_RELEASE, ON_GRANT}, .before = REFERENT_NAME},
@@ -217,4 +220,45 @@ TEST(each_state_survives_a_restart)
         assert_int_equal(h->referent.scope == SCOPE_FILE, cases[k].events[0] == ON_NARROW);
         end(fs);
     }
+}
+
+TEST(access_survives_a_restart)
+{
+    struct fs *fs = make();
+    struct inode *i = inode_free_lock(&fs->inodes, "f");
+    handle_new(fs, 10, i, NULL)->was_locked = true;
+    struct handle *h = handle_new(fs, 12, i, NULL);
+    h->is_writable = h->has_contents = true;
+    saved_write(&fs->saved);
+    fs = go_on(fs, false);
+    assert_false(ask(fs, 10)->is_writable || ask(fs, 10)->has_contents);
+    assert_true(ask(fs, 12)->is_writable && ask(fs, 12)->has_contents);
+    end(fs);
+}
+
+/* Write a record as version 1.0.0 does, without the access mode. */
+static void pack_without_access(const struct saved *s, struct buf *out)
+{
+    const struct handle *h = (const struct handle *)s;
+    Saved__Handle m = SAVED__HANDLE__INIT;
+    m.number = h->number;
+    m.inode = h->inode->number;
+    m.was_locked = h->was_locked;
+    m.has_report = true;
+    pack_add(out, &m.base);
+}
+
+TEST(holder_of_the_previous_release_reads_its_file_again)
+{
+    static const struct saved_type old_type = {.kind = SAVED_HANDLE, .pack = pack_without_access};
+    struct fs *fs = make();
+    struct inode *i = inode_free_lock(&fs->inodes, "f");
+    struct handle *holder = handle_new(fs, 10, i, NULL), *reader = handle_new(fs, 12, i, NULL);
+    holder->was_locked = true;
+    holder->saved.type = reader->saved.type = &old_type;
+    saved_write(&fs->saved);
+    fs = go_on(fs, false);
+    assert_true(ask(fs, 10)->is_writable && ask(fs, 10)->has_contents);
+    assert_false(ask(fs, 12)->has_contents); /* It continues in the report that it has begun. */
+    end(fs);
 }

@@ -126,7 +126,7 @@ static int through_mount(struct cli *cli, const char *argument, char **ret_path)
 }
 
 /* Resolve a relative name against an absolute directory.  Symbolic links are not followed, because
- * on a Holdfast mount a symbolic link is itself a lock. */
+ * on a Holdfast mount a symbolic link can itself be a lock. */
 static char *resolve_relative(const char *directory, const char *name)
 {
     struct buf out = BUF_INIT;

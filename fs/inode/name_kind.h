@@ -1,0 +1,63 @@
+/* Decides what a name is after a call: a file, a lock file or a lease.  Performs no I/O.
+ *
+ * A *lock name* ends in .lock, .lck or .pid.  With `-o files`, every name is a lock name.
+ *
+ * | call                       | before           | on a lock name | on any other name |
+ * |----------------------------|------------------|----------------|-------------------|
+ * | O_EXCL                     | free             | lock file      | lease             |
+ * | symlink, mkdir (see below) | free             | lock file      | file or directory |
+ * | rename (the new name)      | lease, lock file | lock file      | file              |
+ * | link (the new name)        | lease, lock file | lock file      | lock file         |
+ * | a write too long for notes | lease            | lock file      | file              |
+ * | flock, fcntl, chmod        | lease, lock file | file           | file              |
+ *
+ * For mkdir, .pid is no lock name.  With `-o persist`, a free name always becomes a file.  The tree
+ * lock `.holdfast` is never a file.  `renew` and `keep` pin a lease or lock file, and no call changes
+ * the kind of a pinned lease. */
+#ifndef HOLDFAST_FS_INODE_NAME_KIND_H
+#define HOLDFAST_FS_INODE_NAME_KIND_H
+
+#include "fs/config/options.h"
+#include "fs/lease/lease_table.h"
+
+enum name_kind {
+    NAME_FREE,
+    NAME_FILE,      /* A file, symbolic link or directory that stays until it is removed. */
+    NAME_LOCK_FILE, /* A lease that reads back its text, and is renewed while its holder lives. */
+    NAME_LEASE,     /* A lease that reads as its report, and expires. */
+    NAME_PINNED,    /* The same, after `renew` or `keep`. */
+};
+
+enum name_call {
+    CALL_EXCL,
+    CALL_MKDIR,
+    CALL_SYMLINK,
+    CALL_RENAME,
+    CALL_LINK,
+    CALL_LONG_WRITE,
+    CALL_LOCK,
+    CALL_CHMOD, /* By the process that created the lease. */
+};
+
+/* Return the kind that `path` has after a successful call.
+ * @before: NAME_FREE for a call that creates the name; for a rename or link, the source's kind. */
+enum name_kind name_kind_after(const struct options *o,
+                               enum name_kind before,
+                               enum name_call call,
+                               const char *path);
+
+static inline enum name_kind name_kind_of(const struct lease *lease)
+{
+    if (lease->use != LEASE_UNPINNED)
+        return NAME_PINNED;
+    return lease->stores_text ? NAME_LOCK_FILE : NAME_LEASE;
+}
+
+/* Return true if a call on a live lease turns it into a file under its present name. */
+static inline bool
+name_becomes_file(const struct options *o, const struct lease *lease, enum name_call call)
+{
+    return name_kind_after(o, name_kind_of(lease), call, lease->at->path) == NAME_FILE;
+}
+
+#endif
