@@ -9,9 +9,15 @@
 #define HOLDFAST_FS_FILE_TREE_LOCK_H
 
 #include "fs/core/fs.h"
+#include "raftstore/base/lock_name.h"
+
+#include <string.h>
 
 /* Return true if `path` names a tree lock. */
-bool tree_lock_is_at(const char *path);
+static inline bool tree_lock_is_at(const char *path)
+{
+    return strchr(path, '/') != NULL && lock_name_is_tree(bytes_str(path));
+}
 
 /* Build the path of `name` in directory `parent` as inode_child() does, but also accept
  * `.holdfast`, the name of the directory's tree lock. */

@@ -18,7 +18,6 @@
 #define HOLDFAST_FS_INODE_NAME_KIND_H
 
 #include "fs/config/options.h"
-#include "fs/lease/lease_table.h"
 
 enum name_kind {
     NAME_FREE,
@@ -45,19 +44,5 @@ enum name_kind name_kind_after(const struct options *o,
                                enum name_kind before,
                                enum name_call call,
                                const char *path);
-
-static inline enum name_kind name_kind_of(const struct lease *lease)
-{
-    if (lease->use != LEASE_UNPINNED)
-        return NAME_PINNED;
-    return lease->stores_text ? NAME_LOCK_FILE : NAME_LEASE;
-}
-
-/* Return true if a call on a live lease turns it into a file under its present name. */
-static inline bool
-name_becomes_file(const struct options *o, const struct lease *lease, enum name_call call)
-{
-    return name_kind_after(o, name_kind_of(lease), call, lease->at->path) == NAME_FILE;
-}
 
 #endif

@@ -1,5 +1,5 @@
 /* Tests the function that decides whether a name is a file, a lock file or a lease. */
-#include "fs/inode/name_kind.h"
+#include "fs/inode/lease_kind.h"
 
 #include "tests/unit/support/test.h"
 
@@ -98,9 +98,9 @@ TEST(no_call_changes_a_pinned_lease_or_a_file)
 
 TEST(pin_outranks_a_lock_file)
 {
-    assert_int_equal(name_kind_of(&(struct lease){0}), NAME_LEASE);
-    assert_int_equal(name_kind_of(&(struct lease){.stores_text = true}), NAME_LOCK_FILE);
-    assert_int_equal(name_kind_of(&(struct lease){.stores_text = true, .use = LEASE_PINNED}),
+    assert_int_equal(lease_kind(&(struct lease){0}), NAME_LEASE);
+    assert_int_equal(lease_kind(&(struct lease){.stores_text = true}), NAME_LOCK_FILE);
+    assert_int_equal(lease_kind(&(struct lease){.stores_text = true, .use = LEASE_PINNED}),
                      NAME_PINNED);
-    assert_int_equal(name_kind_of(&(struct lease){.use = LEASE_SHARED}), NAME_PINNED);
+    assert_int_equal(lease_kind(&(struct lease){.use = LEASE_SHARED}), NAME_PINNED);
 }
