@@ -142,7 +142,7 @@ static int set_lost_scope(void *arg, const char *value)
  * field nor a handler is accepted and ignored here.  A field needs an `error` unless it is a flag,
  * a string or a duration. */
 static const struct option_row rows[] = {
-    {"files", NULL, "support lock and pid files; implies autorenew", .set = set_files},
+    {"files", NULL, "treat all names as lock files; implies autorenew", .set = set_files},
     {"persist", NULL, "keep every name until it is removed; implies files", OPTION_FLAG,
      FIELD(persist), .set = set_files},
     {"ttl", "TIME", "set the time to live of leases (30s)", OPTION_DURATION, FIELD(ttl_ms),

@@ -52,7 +52,7 @@ struct options {
     bool allow_other;  /* Other users may use the mount. */
     bool no_wait_dirs; /* Names that start with `.wait=` are ordinary names. */
     bool dirwatch;     /* inotify on directories also reports other mounts' changes. */
-    bool files;        /* Support programs that use ordinary lock and pid files. */
+    bool files;        /* Every name is a lock file, and text is never a command. */
     /* `persist`: a created file stays until it is removed, even after its creator exits. Implies
      * `files`. */
     bool persist;
