@@ -1,7 +1,7 @@
 /* The directory `.holdfast/locks/`, a mirror of the mount's tree that shows who holds each lock.
  *
  * Directories appear as directories. Everything else, including a lock directory, appears as a file
- * that contains the lock's report (as on a mount without -o files) and is empty while the lock is
+ * that contains the lock's report, whatever its contents, and is empty while the lock is
  * free. Owners and modes are those of the originals without write permission, so reading a report
  * needs read access to the lock file.
  *

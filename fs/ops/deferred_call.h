@@ -1,9 +1,9 @@
 /* Defers a lock request, link or rename until the cluster has the text of the lease that it affects
- * (fs/command/lease_text.h).  Each of these calls would otherwise make the lease's note the contents
- * of a file, although a note has only the last write, and no final newline.
+ * (fs/command/lease_text.h).  Each of these calls would otherwise make the lease's note the
+ * contents of a file, although a note has only the last write, and no final newline.
  *
- * The lease's record shows whether the text is stored, so a restarted daemon needs no other state to
- * continue with the right step. */
+ * The lease's record shows whether the text is stored, so a restarted daemon needs no other state
+ * to continue with the right step. */
 #ifndef HOLDFAST_FS_OPS_DEFERRED_CALL_H
 #define HOLDFAST_FS_OPS_DEFERRED_CALL_H
 

@@ -1,5 +1,6 @@
 /* FUSE handlers for SYMLINK and READLINK. Programs such as Emacs lock by creating a symbolic link,
- * whose target is stored as the lease's note.  fs/inode/name_kind.h decides which links are locks. */
+ * whose target is stored as the lease's note.  fs/inode/name_kind.h decides which links are
+ * locks. */
 #include "fs/command/small_file_change.h"
 
 #include "fs/cluster/cluster_rpc.h"

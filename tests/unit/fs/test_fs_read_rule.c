@@ -1,4 +1,5 @@
-/* Tests the function that decides whether a descriptor reads a lock's report or a file's contents. */
+/* Tests the function that decides whether a descriptor reads a lock's report or a file's
+ * contents. */
 #include "fs/attr/read_rule.h"
 
 #include "tests/unit/support/test.h"
