@@ -14,8 +14,8 @@ void lock_file_begin_move(struct lock_file *f);
  * would move it with a rename of `file`: one through a descriptor of a file that no longer has that
  * name.
  *
- * Such a lock may have left with its file, which only the cluster knows.  Unless `unsure` is full,
- * its owner is therefore added to that list (lock_command.absent_owners) instead. */
+ * Such a lock may have left with its file, which only the cluster knows.  Unless `unsure` is full
+ * or NULL, its owner is therefore added to that list (lock_command.absent_owners) instead. */
 bool lock_owners_stay_at(const struct fs *fs,
                          const struct target *name,
                          const struct inode *file,
