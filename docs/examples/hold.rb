@@ -11,7 +11,8 @@ def with_lock(name)
     begin
       Timeout.timeout(30, Errno::EAGAIN) { lock.flock(File::LOCK_EX) }
     rescue Errno::EAGAIN
-      lock.flock(File::LOCK_EX | File::LOCK_NB) or raise # Only a non-blocking call reports an outage.
+      lock.read # Unlike flock, a read reports an outage.
+      raise
     end
     yield Integer(lock.read[/^token=(\d+)$/, 1]), -> { lock.fsync }
   ensure

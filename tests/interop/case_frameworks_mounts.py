@@ -108,9 +108,9 @@ def main(t):
     languages.set_environment(t)
     if not languages.find_dotnet(t):
         raise Skip("all setups but DistributedLock pass: neither dotnet nor micromamba is installed")
-    app, paths = Application(gateway, "distributedlock"), mount_pair(c, "distributedlock", "files,protect")
+    app, paths = Application(gateway, "distributedlock"), mount_pair(c, "distributedlock", "protect")
     source = app.root / "Main.cs"
-    source.write_text(DOTNET + snippet("TryAcquire", {'"/lockfiles/shop"': "args[0]"})
+    source.write_text(DOTNET + snippet("TryAcquire", {'"/locks/shop"': "args[0]"})
                       + (FIXTURES / "FileDistributedLock.cs").read_text())
     argv = languages.build(source)
     long_run_excludes_until_killed(app, lambda host: [*argv, paths[host]])
