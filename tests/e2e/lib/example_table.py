@@ -164,6 +164,8 @@ def examples_with_gnu_utilities():
                       lock="deploy", expires=("SIGKILL",), notices_loss=True)
         yield Example(f"trap-{shell}", SCRIPT, program_line("shell script") + "\n./work\n", shell=shell,
                       lock="report.pid", **lock_file)
+        yield Example(f"default-trap-{shell}", SCRIPT, program_line("shell script") + "\n./work\n", shell=shell,
+                      lock="report.pid", waits=False, expires=("SIGKILL",))
     yield Example("cron", SCRIPT, program_line("cron").partition(" root ")[2], lock="report", waits=False)
     yield Example("pid-file", SCRIPT, only(blocks(EXISTING), "#!/bin/sh").replace("sleep infinity", "./work"),
                   lock="mydaemon.pid", **lock_file)

@@ -10,8 +10,8 @@ from machines import Machines
 from page_reader import ROOT, SETUP, Reader
 
 
-def first_block(page):
-    return pages.blocks(page, Path(ROOT, page).read_text())[0]
+def first_block(page, part=""):
+    return next(block for block in pages.blocks(page, Path(ROOT, page).read_text()) if part in block.text)
 
 
 def add_advised_options(reader, host):
@@ -36,7 +36,7 @@ def main(t):
         for host in "ab":
             add_advised_options(reader, host)
         broken_lock_terminates_its_job(reader, "/locks")
-        reader.run(first_block("docs/guides/existing-programs.md"))
+        reader.run(first_block("docs/guides/existing-programs.md", "lockfiles.conf"))
         broken_lock_terminates_its_job(reader, "/lockfiles")
 
 
