@@ -24,7 +24,7 @@ systemctl start holdfast-mount@locks
 
 def broken_lock_terminates_its_job(reader, mount):
     reader.run(pages.Block(f"a broken lock in {mount}", "sh", host="a", status=128 + 15, text=f"""
-flock {mount}/job sh -c 'holdfast break job --token "$(sed -n s/^token=//p /locks/job)"; sleep 60' &
+flock {mount}/job sh -c 'holdfast break job --token "$(sed -n s/^token=//p /locks/.holdfast/locks/job)"; sleep 60' &
 wait $!
 """))
 
