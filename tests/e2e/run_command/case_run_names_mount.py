@@ -85,6 +85,15 @@ def file_on_a_stopped_mount_is_not_a_name(bench, mount):
     bench.variables = variables
 
 
+def ordinary_link_is_refused(bench, mount):
+    """flock follows a symbolic link on the mount, so a lock of the link's name would not exclude it."""
+    os.symlink("report", mount.path("latest"))
+    bench.refused(1, "lock the target, report", mount.path("latest"))
+    os.symlink("holder", mount.path("link.lock"))
+    bench.busy(mount.path("link.lock"))
+    os.unlink(mount.path("link.lock"))
+
+
 def inaccessible_path_is_not_a_name(bench):
     """A path on another user's private mount is not used as a name."""
     private = bench.cluster.mount("private", options="ttl=10m,timeout=60s,noallow_other")
@@ -98,6 +107,7 @@ def main(t):
     bench = NameBench(t, tls=True)
     mount = bench.cluster.mount("a")
     name_conflicts_with_flock(bench, mount)
+    ordinary_link_is_refused(bench, mount)
     name_uses_the_default_mount(bench, mount)
     file_on_a_stopped_mount_is_not_a_name(bench, mount)
     mount_path_takes_precedence(bench, mount)
