@@ -95,6 +95,15 @@ def test_script_locks_through_a_mount_in_its_container(m):
                  program("mount.holdfast"), where, where + ".data"))
 
 
+def test_script_keeps_its_lock_if_its_session_began_outside_the_container(m):
+    """The mount shares the container, and sees no session or process group.  mkdir(1) exits before its script."""
+    where = os.path.join(m.base, "sandbox")
+    os.mkdir(where)
+    script = 'mkdir "$0/job.lock" && sleep 0.5 && test -d "$0/job.lock" && rmdir "$0/job.lock"'
+    ok(contained('"$1" local "$2" -o "files,ttl=10m,timeout=60s,data=$3,log=$3.log" && bash -c "$4" "$2"; '
+                 'status=$?; umount "$2"; exit $status', program("mount.holdfast"), where, where + ".data", script))
+
+
 def test_pid_1_inherits_no_lock_from_orphans(m):
     """PID 1 adopts orphans of other sessions but does not inherit their leases."""
     p = m.path("orphan")
