@@ -32,9 +32,62 @@ def leases_exclude_the_other_mount(holder, other):
     os.mkdir(holder.path("dir.lock"))
     expect_errno(errno.EEXIST, lambda: os.mkdir(other.path("dir.lock")), "mkdir of a held lock directory")
     os.rmdir(holder.path("dir.lock"))
-    os.symlink("pid 42", holder.path("link"))
-    equal(os.readlink(other.path("link")), "pid 42", "the symbolic link on the other mount")
-    os.unlink(holder.path("link"))
+    for name in "link", "link.lock":
+        os.symlink("pid 42", holder.path(name))
+        equal(os.readlink(other.path(name)), "pid 42", "the symbolic link on the other mount")
+        os.unlink(holder.path(name))
+
+
+def create(path, text=b"42\n"):
+    with open(path, "xb") as f:
+        f.write(text)
+
+
+def link_lease(path):
+    create(path + ".new")
+    try:
+        os.link(path + ".new", path)
+    finally:
+        os.unlink(path + ".new")
+
+
+def lock_file(path, call, text=b""):
+    """Return the locked descriptor."""
+    fd = os.open(path, os.O_CREAT | os.O_RDWR)
+    try:
+        call(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError:
+        os.close(fd)
+        raise
+    os.write(fd, text)
+    return fd
+
+
+LOCK_KINDS = {
+    "lease": create,
+    "renewed": lambda path: create(path, b"renew\n"),
+    "mkdir": os.mkdir,
+    "symlink": lambda path: os.symlink("/", path),  # A rival that follows the link finds a directory.
+    "link": link_lease,
+    "flock": lambda path: lock_file(path, fcntl.flock),
+    "flock-with-text": lambda path: lock_file(path, fcntl.flock, b"42\n"),
+    "lockf": lambda path: lock_file(path, fcntl.lockf),
+}
+
+
+def every_lock_excludes_every_rival(holder, other):
+    directory = f"{holder.name}-against-{other.name}"
+    os.mkdir(holder.path(directory))
+    os.chmod(holder.path(directory), 0o755)
+    for kind, take in LOCK_KINDS.items():
+        for suffix in (".lock",) if kind == "mkdir" else ("", ".lock"):
+            name = f"{directory}/{kind}{suffix}"
+            fd = take(holder.path(name))
+            for rival, attempt in LOCK_KINDS.items():
+                expect_errno((errno.EEXIST, errno.EAGAIN, errno.EISDIR), lambda: attempt(other.path(name)),
+                             f"{rival} of {name}")
+            if fd is not None:
+                os.close(fd)
 
 
 def flock_passes_to_the_other_mount(holder, other):
@@ -94,7 +147,7 @@ def next_flock_holder_sees_changes(holder, other):
     expect_errno(errno.EAGAIN, lambda: fcntl.flock(following, fcntl.LOCK_EX | fcntl.LOCK_NB), "flock of a held file")
     os.close(held)
     fcntl.flock(following, fcntl.LOCK_EX)
-    fcntl.flock(following, fcntl.LOCK_UN)  # A locked file reads as its lock report.
+    fcntl.flock(following, fcntl.LOCK_UN)  # On the old mount, a locked file reads as its report.
     equal((os.pread(following, 100, 0), os.fstat(following).st_mode & 0o777), (b"changed", 0o600),
           "the content and mode that the next holder sees")
     os.close(following)
@@ -136,7 +189,7 @@ def main(t):
     t.need_fuse()
     checks = (leases_exclude_the_other_mount, flock_passes_to_the_other_mount, byte_ranges_conflict,
               small_files_are_shared, tree_locks_exclude_the_other_mount, next_flock_holder_sees_changes,
-              renames_under_flock)
+              renames_under_flock, every_lock_excludes_every_rival)
     c = t.cluster(1)
     versions = {"old": released.with_programs(c, released.programs()), "new": c}
     for nodes in versions.values():
@@ -147,8 +200,11 @@ def main(t):
         for function in checks:
             function(old, new)
             function(new, old)
+        old_files = versions["old"].mount("old-files", options=f"{OPTIONS},files,host=old-files")
+        every_lock_excludes_every_rival(old_files, new)
+        every_lock_excludes_every_rival(new, old_files)
         run_as_user(t, old)
-        for mount in (old, new):
+        for mount in (old, old_files, new):
             equal(mount.unmount(), 0, f"exit status of the {mount.name} mount")
         equal(node.process.end(), 0, "exit status of the node")
         shutil.rmtree(node.data)

@@ -31,7 +31,9 @@ from wait_dirs import Contended, new_hosts
 OPTIONS = "ttl=10m,session_ttl=10m,timeout=60s"
 WAIT_FORMS = {"opened": "0", "opened-shared": "0,shared", "slot": "0,limit=2"}
 LOCKS = ("exclusive", "shared", "range", "lease", "kept", "replaced", "pinned", "tree/.holdfast", *WAIT_FORMS)
-NAMED_LEASES = ("directory.lock", "symlink")
+LOCK_FILES = ("text.lock", "text.pid", "linked")
+# "symlink" is a lease only if the previous release has created it.
+NAMED_LEASES = ("directory.lock", "symlink", "symlink.lock", *LOCK_FILES)
 EXITS = "worker(); await_signal('holder')"
 JOBS = {"flock": f"flock('job'); {EXITS}", "lease": f"lease('job'); {EXITS}",
         "helper's lease": f"step('''lease('job')''', reaps=True); {EXITS}"}
@@ -143,7 +145,13 @@ class Holder:
         for name, form in WAIT_FORMS.items():
             self.fds[name] = os.open(self.path(f".wait={form}/{name}"), os.O_RDWR)
         os.mkdir(self.path("directory.lock"))
-        os.symlink("pid 42", self.path("symlink"))
+        for name in ("symlink", "symlink.lock"):
+            os.symlink("pid 42", self.path(name))
+        for name in ("text.lock", "text.pid", "temporary"):
+            with open(self.path(name), "xb") as f:
+                f.write(b"42\n")
+        os.link(self.path("temporary"), self.path("linked"))
+        os.unlink(self.path("temporary"))
         fcntl.lockf(self.fds["range"], fcntl.LOCK_EX, 10, 0)
         for byte in range(100, 300, 2):  # Enough for the daemon to save each range separately.
             fcntl.lockf(self.fds["range"], fcntl.LOCK_EX, 1, byte)
@@ -164,7 +172,11 @@ class Holder:
 
     def tokens(self):
         # Opening and closing the file "range" would release this process's byte-range lock.
-        return {name: int(os.getxattr(self.path(name), "user.holdfast.token")) for name in (*LOCKS, "directory.lock")}
+        tokens = {name: int(os.getxattr(self.path(name), "user.holdfast.token"))
+                  for name in (*LOCKS, *LOCK_FILES, "directory.lock")}
+        for name in ("symlink", "symlink.lock"):  # A symbolic link has no attributes.
+            tokens[name] = self.m.token(f".holdfast/locks/{self.name}/{name}")
+        return tokens
 
     def try_range(self, byte):
         return exit_status(sys.executable, "-c", TRY_RANGE, self.path("range"), str(byte))
@@ -202,7 +214,8 @@ class Holder:
             os.write(fds[name], b"release")
             expect_errno(errno.ENOENT, lambda: os.stat(self.path(name)), f"stat of the released lock {name}")
         os.rmdir(self.path("directory.lock"))  # Only the holder may remove a lease.
-        os.unlink(self.path("symlink"))
+        for name in ("symlink", "symlink.lock", *LOCK_FILES):
+            os.unlink(self.path(name))
         fcntl.flock(fds["exclusive"], fcntl.LOCK_UN)
         equal(self.waiter.wait(60), 0, "exit status of the waiter")
         for fd in (*fds.values(), self.directory):
@@ -224,6 +237,31 @@ def locks_survive(t, c, name, source, options):
         holder.check_held()
         holder.use_and_release()
     lasting.use_and_release()
+    equal(m.unmount(), 0, "exit status of the mount")
+
+
+def old_leases_last_for_their_ttl(t, c):
+    """The upgrade neither releases nor shortens a lease of the previous release, even if its holder then exits."""
+    script = """set -eC; cd "$0"; echo 42 >old-plain; echo 42 >old.lock; echo 42 >old.pid; mkdir old-directory.lock
+        ln -s 42 old-symlink; ln -s 42 old-symlink.lock; ln old-plain old-linked; echo ready; read -r _"""
+
+    def leases():
+        reports = {name: m.read(f".holdfast/locks/{name}") for name in os.listdir(m.dir) if name.startswith("old")}
+        return {name: (report["token"], report["ttl_ms"]) for name, report in reports.items()}
+
+    installed = Installation(t, "ttl")
+    m = installed.mount(c)
+    with subprocess.Popen(["bash", "-c", script, m.dir], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+                          start_new_session=True) as holder:
+        equal(holder.stdout.readline(), "ready\n", "the holder's output")
+        before = leases()
+        equal([ttl_ms for _, ttl_ms in before.values()], ["600000"] * 7, "the TTLs of the leases")
+        installed.switch(m, "new")
+        equal(leases(), before, "the leases after the upgrade")
+        holder.kill()
+    time.sleep(WINDOW_S)
+    replace_daemon(m, m.kill_daemon)  # The new daemon examines every holder.
+    equal(leases(), before, "the leases after their holder has exited")
     equal(m.unmount(), 0, "exit status of the mount")
 
 
@@ -484,6 +522,7 @@ def main(t):
     released.wait_newest_level(c)
     locks_survive(t, c, "cluster", c.addresses(), OPTIONS)
     locks_survive(t, c, "local", "local", f"{OPTIONS},data={t.directory}/local-data")
+    old_leases_last_for_their_ttl(t, c)
     locks_exclude_another_mount(t, c)
     option_keep_survives(t, c)
     stop_nodes(c)
