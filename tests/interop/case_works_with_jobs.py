@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """docs/guides/existing-programs.md: jobs that run on one host at a time."""
-# seconds: 10
+# seconds: 55
 # sanitized: no
 from cluster import run_case
 from works_with import run

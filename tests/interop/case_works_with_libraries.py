@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """docs/guides/existing-programs.md: libraries that lock with files."""
-# seconds: 30
+# seconds: 70
 # sanitized: no
 import os
 import shutil

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """docs/guides/existing-programs.md: services that run on one host at a time, and backups."""
-# seconds: 30
+# seconds: 90
 # sanitized: no
 from cluster import run_case
 from works_with import run

@@ -2,7 +2,8 @@
 
 The table "Tested programs" has a row for each program: its name, its line, the mounts that it supports, and what it
 does if the lock is held.  A Program is a bash script in which LINE is replaced by that line.  Under the lock, it runs
-`work` (tests/e2e/machine/work).  The hosts web1 and web2 have a default mount on /plain and a `files` mount on /locks.
+`work` (tests/e2e/machine/work).  The hosts web1 and web2 have a default mount on /plain, a default mount with a
+short TTL on /brief, and a `files` mount on /locks.
 """
 import contextlib
 import os
@@ -20,10 +21,10 @@ PATIENCE_S = 60  # Timeout for quick operations on a busy machine.
 MOUNTS = {"any": ["/plain", "/locks"], "`files`": ["/locks"]}
 NODE = "mkdir -p /var/lib/holdfast && exec holdfastd --insecure --id 1 --data /var/lib/holdfast/node" \
     " --member 1=web1:7000,web1:7100"
-# No lease or session expires during a test, so a lock that becomes free was released.
+# Except on /brief, no lease or session expires during a test, so a lock that becomes free was released.
 MOUNT = """
-mkdir -p /locks /plain
-for options in /locks,files,ttl=10m /plain,ttl=10m; do
+mkdir -p /locks /plain /brief
+for options in /locks,files,ttl=10m /plain,ttl=10m /brief,ttl=4500ms; do
     until mount -t holdfast web1:7100 "${options%%,*}" -o "${options#*,},timeout=60s,session_ttl=10m"
     do sleep 0.1; done
 done
@@ -42,6 +43,8 @@ class Program:
     says: str = ""  # The second instance's message.  HOST is replaced by the holder's host.
     before: str = ""  # Run on both hosts.
     pid_file: str = ""  # A file in /locks that contains its creator's pid.
+    # Whether the lock is the existence of a name.  If so, /brief replaces /plain, and the hold exceeds the TTL.
+    has_lock_file: bool = False
     once_a_day: bool = False  # If true, the second run has nothing to do.
     after_kill: str = ""  # Cleanup to run after a kill, for locks that only the program itself removes.
     files: dict = field(default_factory=dict)  # Path: text with LINE.
@@ -66,7 +69,7 @@ def line_of(program):
     status = re.search(r"status (\d+)", meanwhile)
     equal((meanwhile.startswith("waits"), int(status[1]) if status else program.refused),
           (program.waits, program.refused), f"{program.name}: does it wait, and its status, on the page and here")
-    return code[1], MOUNTS[mount]
+    return code[1], ["/brief" if path == "/plain" and program.has_lock_file else path for path in MOUNTS[mount]]
 
 
 class Host:
@@ -198,6 +201,8 @@ def try_program(program, hosts, line, mount):
 
     one.begin(script)
     one.wait_works(f"{what}: the first one")
+    if mount == "/brief":  # The program holds its lock until a later lease has expired.
+        two.run("(set -C; : >/brief/timer); while [ -e /brief/timer ]; do sleep 0.1; done")
     check_pid(program, what, one, two, mount)
     keep_out(program, what, one, two, script)
     one.end(f"{what}: the first one")

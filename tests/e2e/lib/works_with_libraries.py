@@ -57,12 +57,11 @@ system 'work';
 $lock->unlock or die;
 """
 NODE = """
-const { spawnSync } = require('child_process')
+const { spawn } = require('child_process')
 const lockfile = require('MODULE')
-const callback = e => {
+const callback = (e, release) => {
   if (e) process.exit(e.code === 'REFUSED' ? 75 : 1)
-  spawnSync('work')
-  RELEASE
+  spawn('work').on('exit', () => RELEASE) // proper-lockfile refreshes its lock from the event loop.
 }
 """
 
@@ -76,7 +75,7 @@ def node(name, refused, call, release):
     module = name.removeprefix("npm ")
     text = NODE.replace("MODULE", module).replace("REFUSED", refused).replace("RELEASE", release) + call
     return Program(name, "NODE_PATH=/root/node_modules node report.js", refused=REFUSED,
-                   files={"/root/report.js": text})
+                   files={"/root/report.js": text}, has_lock_file=True)
 
 
 PROGRAMS = [
@@ -85,12 +84,12 @@ PROGRAMS = [
     Program("Java FileLock", "java -XX:TieredStopAtLevel=1 Report", refused=REFUSED,
             files={"/root/Report.java": JAVA}, before="javac Report.java"),
     python("filelock", "filelock", "filelock.Timeout"),
-    python("filelock's SoftFileLock", "filelock", "filelock.Timeout"),
+    python("filelock's SoftFileLock", "filelock", "filelock.Timeout", has_lock_file=True),
     python("fasteners", "fasteners", "()", waits=True),
     python("portalocker", "portalocker", "portalocker.AlreadyLocked"),
     Program("zc.lockfile", "python3 report.py", refused=REFUSED, files={"/root/report.py": ZC}),
-    Program("File::NFSLock", "perl report.pl", refused=REFUSED, files={"/root/report.pl": PERL},
+    Program("File::NFSLock", "perl report.pl", refused=REFUSED, files={"/root/report.pl": PERL}, has_lock_file=True,
             after_kill="perl -MFile::NFSLock -e 'File::NFSLock->new(\"/locks/report\", \"EX\")->unlock'"),
-    node("proper-lockfile", "ELOCKED", "LINE.then(release => { callback(); return release() }, callback)\n", ""),
+    node("proper-lockfile", "ELOCKED", "LINE.then(release => callback(null, release), callback)\n", "release()"),
     node("npm lockfile", "EEXIST", "LINE\n", "lockfile.unlockSync('/locks/report.lock')"),
 ]

@@ -76,18 +76,25 @@ EMACS = """LINE
 (call-process "work")
 (save-buffer)
 """
+# Emacs locks with a symbolic link, which stays on a default mount.  A query on the holder's host removes a stale one.
+EMACS_STALE = """LINE
+(file-locked-p "/root/report.txt")
+"""
 PROGRAMS = [
     Program("Celery beat", 'celery() { python3 -m celery "$@"; }; LINE --schedule=/root/schedule',
-            files={"/root/app.py": CELERY}, pid_file="beat.pid", refused_by_pid=73),
-    Program("python-daemon", "python3 service.py", files={"/root/service.py": DAEMON}, pid_file="service.pid"),
+            files={"/root/app.py": CELERY}, pid_file="beat.pid", refused_by_pid=73, has_lock_file=True),
+    Program("python-daemon", "python3 service.py", files={"/root/service.py": DAEMON}, pid_file="service.pid",
+            has_lock_file=True),
     Program("CTDB", CTDB),
     Program("rsnapshot", "sed 's/ /\\t/' line >>rsnapshot.conf; rsnapshot -c rsnapshot.conf daily",
             files={"/root/rsnapshot.conf": RSNAPSHOT, "/root/line": "LINE\n", "/root/data/file": "x\n"},
-            pid_file="rsnapshot.pid"),
+            pid_file="rsnapshot.pid", has_lock_file=True),
     Program("rsync's daemon", RSYNC, refused=5,
             files={"/root/rsyncd.conf": RSYNCD, "/root/data/file": "x\n"}),
     Program("Borg", BORG, waits=True, before=BORG_INIT),
-    Program("flufl.lock", "python3 report.py", waits=True, files={"/root/report.py": FLUFL}),
-    Program("Emacs", "emacs --batch --load init.el", refused=255, says="root@HOST", files={"/root/init.el": EMACS},
-            before="mkdir -p /locks/emacs; chmod 1777 /locks/emacs"),
+    Program("flufl.lock", "python3 report.py", waits=True, files={"/root/report.py": FLUFL}, has_lock_file=True),
+    Program("Emacs", "emacs --batch --load init.el", refused=255, says="root@HOST",
+            files={"/root/init.el": EMACS, "/root/stale.el": EMACS_STALE},
+            before="mkdir -p /locks/emacs; chmod 1777 /locks/emacs", has_lock_file=True,
+            after_kill="emacs --batch --load stale.el"),
 ]
