@@ -32,6 +32,18 @@ HARNESS_EDITS = (
     # The raw clients must declare a feature level, or the current programs refuse them as older than 1.0.0.
     ("lib/wire.py", "field(4, client_host)", "field(4, client_host) + field(5, 10)"),
     ("lib/run_entries.py", "field(2, 1) + field(7, key)", "field(2, 1) + field(5, 10) + field(7, key)"),
+    # Many tests inspect their own lock, whose holder now reads its file.  The attribute has the same report.
+    ("fs/mountlib.py", 'return dict(line.rstrip("\\n").split("=", 1) for line in f)',
+     """text = f.read()
+    if not text.startswith("owner="):
+        with contextlib.suppress(OSError):
+            text = os.getxattr(path, "user.holdfast.report").decode()
+    return dict(line.split("=", 1) for line in text.split("\\n") if line)"""),
+    ("lib/cluster.py", 'return dict(line.split("=", 1) for line in text.splitlines() if "=" in line)',
+     """if not text.startswith("owner="):
+            with contextlib.suppress(OSError):
+                text = os.getxattr(self.path(name), "user.holdfast.report").decode()
+        return dict(line.split("=", 1) for line in text.splitlines() if "=" in line)"""),
     # The release's runner can select functions only by a part of their names.
     ("fs/run", "and callable(f)", 'and callable(f) and n not in os.environ["HOLDFAST_TEST_OMIT"].split()'),
     # Only the current build can be installed on simulated machines.  Release.arrange() links to its build.ninja.

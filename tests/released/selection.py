@@ -48,6 +48,8 @@ EXCLUDED = {
         "join_identities join_protect power_cut region region_back region_lost setup",
     "they test the dependency installer or a release script of the release's checkout":
         "deps go_module",
+    "its model rejects the busy result of a non-blocking flock of a removed file, with the text of any violation":
+        "concurrent",
     "the current version opens the same archives":
         "stored",
     "they test the release's benchmark and chaos tools, or measure the machine":
