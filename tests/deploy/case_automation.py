@@ -80,7 +80,7 @@ def cloud_init_instances_join_and_lock(operator: Operator) -> None:
             operator.type(SPARE, f"echo '{file['content']}' >{file['path']}")
         operator.type(SPARE, "\n".join(config["runcmd"]))
         # The lock must report the instance ID as its host.  Then destroy the instance without notifying the cluster.
-        operator.type(SPARE, f"flock /locks/job grep -x host=i-{i} /locks/job && "
+        operator.type(SPARE, f"flock /locks/job grep -x host=i-{i} /locks/.holdfast/locks/job && "
                       "systemctl stop holdfast-renew holdfast-mount@locks && rm -r /etc/holdfast")
 
 

@@ -154,6 +154,7 @@ def broken_over_http(c, audit, g, issuer):
 def from_mounts(c, audit, a, b):
     os.makedirs(a.path("jobs"), exist_ok=True)
     fd = a.acquire("jobs/m")
+    os.write(fd, b"renew\n")  # The rename would otherwise turn the lease into a file.
     line = audit.one(NODES, event="grant", path="jobs/m")
     equal((line["certificate"], line["pid"], line["uid"]), (b"mount/host-a", str(os.getpid()).encode(), b"0"), "who")
     expect_errno(13, lambda: b.acquire("other"), "not in the policy")

@@ -7,7 +7,6 @@ of clusters that know nothing of each other."""
 import argparse
 import fcntl
 import os
-import re
 import signal
 import sys
 import time
@@ -86,7 +85,7 @@ def acquire(r, client, mount, style):
     n = r.events.invoke(client, "acquire", "slow-" + style, by=style, ttl_ms=ttl_ms)
     fd = wait_for(f"client {client} to lock by {style}", 20, lambda: take(mount, style))
     # By the same descriptor: to close another one would give an fcntl lock back.
-    token = re.search(rb"^token=(\d+)$", os.pread(fd, 4096, 0), re.M).group(1).decode()
+    token = os.getxattr(fd, "user.holdfast.token").decode()
     r.events.answer(client, n, "ok", token=token)
     return fd, n
 

@@ -131,6 +131,7 @@ def costs_nothing(cluster, a, b):
         followed = cost()
         check(followed >= nobody + cycles, f"{followed} events, {nobody} without a follower")
         os.close(fd)
+        os.unlink(b.path("n"))  # The close has stored an empty file.
         n.quiet(0.2)
     wait_for("the mount to stop following", 60, lambda: cost() <= 2 * cycles + 20, 2)
     print(f"  events for {cycles} cycles on another mount: {nobody}; {followed} while a descriptor is polled")

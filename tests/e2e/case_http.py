@@ -615,6 +615,7 @@ def beside_mount(g, m):
     os.close(fd)
     os.close(fd2)
     fd3 = m.acquire("m/old")
+    os.write(fd3, b"renew\n")  # The rename would otherwise turn the lease into a file.
     events = Events(g, "/locks/m/events")
     events.until("state")
     os.rename(m.path("m/old"), m.path("m/new"))

@@ -118,6 +118,8 @@ def names(a, b):
     equal(os.readlink(b.path("s")), "emacs@host.99:1", "text on the other mount")
     os.unlink(a.path("s"))
     os.close(os.open(a.path("tmp"), os.O_CREAT | os.O_EXCL))
+    with open(a.path("tmp"), "w", encoding="utf-8") as f:
+        f.write("renew\n")  # A rename to an ordinary name would otherwise turn the lease into a file.
     os.link(a.path("tmp"), a.path("lock"))
     tmp, lock = os.stat(b.path("tmp")), os.stat(b.path("lock"))
     equal((tmp.st_ino, tmp.st_nlink, lock.st_nlink), (lock.st_ino, 2, 2), "one file on the other mount")
@@ -130,6 +132,7 @@ def names(a, b):
     expect_errno(errno.EEXIST, lambda: os.mkdir(b.path("lock2")), "mkdir of the new name")
     fd = b.acquire("lock")
     expect_errno(errno.EEXIST, lambda: os.rename(a.path("lock2"), a.path("lock")), "rename to a held name")
+    os.write(fd, b"renew\n")
     expect_errno(errno.EEXIST, lambda: os.rename(b.path("lock"), b.path("lock2")), "rename to a held name")
     os.close(fd)
     os.unlink(b.path("lock"))
@@ -180,7 +183,7 @@ def taken_away(c, a, b):
 
 
 def expiry(a, b):
-    """A lease that is not renewed ends, and its holder can't drop or renew the next one's."""
+    """A lease expires while its mount is stopped, and its holder can't drop or renew the next one's."""
     agents = {habit: Agent() for habit in TAKE}
     for agent in agents.values():
         agent.run("pass")  # The interpreter starts before any TTL counts.
@@ -197,9 +200,13 @@ def expiry(a, b):
             agent.run(f"os.utime({a.path(f'e-{habit}.lock')!r}, follow_symlinks=False)")
     for habit in TAKE:
         taken(b, f"e-{habit}.lock", (habit,))
-    for habit, (take, drop) in TAKE.items():
-        name, agent = f"e-{habit}.lock", agents[habit]
+    a.process.stop()  # A running mount renews these lock files.
+    for habit, (take, _) in TAKE.items():
+        name = f"e-{habit}.lock"
         wait_for(f"the lease by {habit} to end", 60, lambda name=name, take=take: not_held(b, name, take))
+    a.process.cont()
+    for habit, (_, drop) in TAKE.items():
+        name, agent = f"e-{habit}.lock", agents[habit]
         drop_name = "rmdir" if habit == "mkdir" else "unlink"
         agent.run(f"os.{drop_name}({a.path(name)!r})", "EPERM", "ESTALE")
         agent.run(f"os.utime({a.path(name)!r}, follow_symlinks=False)", "EPERM", "ESTALE")

@@ -46,8 +46,8 @@ class Script(Locker):
     name = "dotlockfile-script"
     refused = 4
     queues = False
-    lock, unlock = "dotlockfile -l -r 60 -i 1 -p {}.lock", "dotlockfile -u {}.lock"
-    try_lock = "dotlockfile -l -r 0 -p {}.lock"
+    lock, unlock = "dotlockfile -l -r 60 -i 1 {}.lock", "dotlockfile -u {}.lock"
+    try_lock = "dotlockfile -l -r 0 {}.lock"
 
     def loop(self, path, count, n):
         lock, unlock = self.try_lock.format(path), self.unlock.format(path)
@@ -91,6 +91,17 @@ def inherited(a, b):
     equal(exit_status(["dotlockfile", "-u", b.path("heir.lock")]), 1, "dotlockfile -u on another host")
     equal(exit_status(["dotlockfile", "-u", a.path("heir.lock")]), 0, "dotlockfile -u by the heir's child")
     check(not is_refused(Script(), b, "heir"), "refused a lock that the heir took away")
+
+
+def stale_pid(a, b):
+    """With -p, dotlockfile removes a lock whose pid it cannot find.  The mount refuses that on another host."""
+    path = "pid.lock"
+    with open(a.path(path), "x", encoding="utf-8") as f:
+        f.write("2000000000\n")
+    token = b.token(path)
+    equal(exit_status(["dotlockfile", "-l", "-r", "0", "-p", b.path(path)]), 8, "dotlockfile -p on another host")
+    equal(b.token(path), token, "the holder's token")
+    os.unlink(a.path(path))
 
 
 def touched(short, b):
@@ -148,6 +159,7 @@ def main(t):
     inherited(a, b)
     touched(short, b)
     interrupted(a, b)
+    stale_pid(a, b)
     break_leftovers(c, a)
     nothing_left(c)
 

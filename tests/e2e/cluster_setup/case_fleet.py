@@ -25,7 +25,7 @@ def states(op, name):
 
 
 def holder_host(op, host):
-    return op.type(host, "flock /locks/probe sed -n s/^host=//p /locks/probe").strip()
+    return op.type(host, "flock /locks/probe sed -n s/^host=//p /locks/.holdfast/locks/probe").strip()
 
 
 def repeated_setup_changes_nothing(op):

@@ -23,7 +23,7 @@ os.chdir(sys.argv[1])
 os.open("excl", os.O_CREAT | os.O_EXCL | os.O_WRONLY)
 os.link("excl", "link")
 os.mkdir("dir.lock")
-os.symlink("target", "symlink")
+os.symlink("target", "symlink.lock")
 fcntl.flock(os.open("flock", os.O_CREAT | os.O_RDWR, 0o666), fcntl.LOCK_EX)
 fcntl.lockf(os.open("posix", os.O_CREAT | os.O_RDWR), fcntl.LOCK_EX)
 print("held", flush=True)
@@ -59,7 +59,7 @@ def names(entry):
 def mount_holders_are_named(t, c, m):
     with running(*as_user(65534), script(t, "backup.py", LOCKER), m.dir) as locker:
         equal(locker.stdout.readline(), "held\n", "the locker's output")
-        for name in "excl", "link", "dir.lock", "symlink", "flock", "posix":
+        for name in "excl", "link", "dir.lock", "symlink.lock", "flock", "posix":
             equal(names(listed(c, name)), (NOBODY, "backup.py"), f"the holder of {name}")
         holder = f"{NOBODY}: backup.py ({locker.pid}) on web1"
         check(holder in c.cli("show", "flock").stdout, "show names the holder")

@@ -112,7 +112,8 @@ def test_lease_is_lost_if_its_flock_times_out():
         a, b = race.hosts()
         fd = a.open("job", EXCL)
         thread = race.gate.start_applied(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        assert outcome(thread) == "ETIMEDOUT"
+        assert outcome(thread) == "EAGAIN"
+        wait_until(lambda: "errno=ETIMEDOUT" in a.mount.process.text())
         race.gate.release()
         fcntl.flock(b.open("job"), fcntl.LOCK_EX)  # Waits for the rollback.
         assert attempt(os.fsync, fd) == "ESTALE"

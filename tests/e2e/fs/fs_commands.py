@@ -64,6 +64,7 @@ def test_across_pages(m):
     """One write is one command, wherever the program's buffer lies."""
     p = m.path("pages")
     fd = acquire(p)
+    os.write(fd, b"renew\n")  # A long write would otherwise turn the lease into a file.
     with mmap.mmap(-1, 4 * mmap.PAGESIZE) as area:
         view = memoryview(area)
         for before in (1, 3, 100):
@@ -203,6 +204,7 @@ def test_in_pieces_with_large_pages(_):
 def test_note(m):
     p = m.path("note")
     fd = acquire(p)
+    os.write(fd, b"renew\n")  # A long write would otherwise turn the lease into a file.
     os.write(fd, b"x" * 256 + b"\n")
     assert show(p)["note"] == "x" * 256
     for n in (257, 5000, 100000):
@@ -251,7 +253,8 @@ def test_xattrs(m):
     p = m.path("xattr")
     take(p)
     text = show(p)
-    assert set(os.listxattr(p)) == {"user.holdfast." + n for n in ("token", "owner", "ttl_ms", "remaining_ms", "mode")}
+    assert set(os.listxattr(p)) == {
+        "user.holdfast." + n for n in ("token", "owner", "ttl_ms", "remaining_ms", "mode", "report")}
     assert os.getxattr(p, "user.holdfast.token").decode() == text["token"]
     assert os.getxattr(p, "user.holdfast.owner").decode() == text["owner"]
     assert os.getxattr(p, "user.holdfast.mode") == b"exclusive"

@@ -23,7 +23,7 @@ own = f"{root}/own{index}"
 for n in range(100000):
     cycle(take, os.unlink, own)
     cycle(os.mkdir, os.rmdir, own)
-    cycle(lambda path: os.symlink("x", path), os.unlink, own)
+    cycle(lambda path: os.symlink("x", path), os.unlink, own + ".lock")
     cycle(take, lambda path: (cycle(lambda new: os.link(path, new), os.unlink, path + "-link"), os.unlink(path)), own)
     try:
         take(root + "/shared")

@@ -91,7 +91,7 @@ def test_other_user_cannot_change_the_written_bytes(m):
 
 def test_lease_with_too_many_written_bytes_stays_a_lease(m):
     with open(path := m.path("long"), "xb", buffering=0) as f:
-        f.writelines([b"x" * 255 + b"\n"] * 5)
+        f.writelines([b"x" * 255 + b"\n"] * 65)  # More than a small file can hold.
         with fails("EFBIG"):
             os.fchmod(f.fileno(), 0o644)
     assert show(path)["note"] == "x" * 255

@@ -56,8 +56,8 @@ def test_written_contents_can_be_read_back(m):
         os.stat(p)
 
 
-def test_truncation_creates_a_file_but_locking_does_not(m):
-    """Truncation creates the file.  Opening and locking alone do not."""
+def test_close_creates_a_file_but_locking_does_not(m):
+    """A close without a lock request creates the file.  Locking does not."""
     p = m.path("opened")
     assert shell(": > '%s'" % p).returncode == 0
     assert os.path.exists(p)
@@ -71,7 +71,8 @@ def test_truncation_creates_a_file_but_locking_does_not(m):
         assert shell(command % p).returncode == 0
         assert not os.path.exists(p), command
     os.close(os.open(p, os.O_CREAT | os.O_RDWR))
-    assert not os.path.exists(p)
+    assert os.path.exists(p)
+    os.unlink(p)
     # Another process holds the lock first, so the kernel drops the name of the open file.
     fd = os.open(p, os.O_CREAT | os.O_WRONLY | os.O_TRUNC)
     assert shell("flock '%s' true" % p).returncode == 0 and not os.path.exists(p)
@@ -127,13 +128,13 @@ def test_lease_stays_a_lease_after_chmod(m):
 
 
 def test_next_holder_reads_text_written_under_flock(m):
-    """Text written under flock is kept for the next holder.  While the lock is held, a read returns the lock report."""
+    """Text written under flock is kept for the next holder, and is readable while the lock is held."""
     p = m.path("stamp")
-    assert shell("exec 9>>'%s'; flock 9; echo today >&9; grep note=today '%s'" % (p, p)).returncode == 0
+    assert shell("exec 9>>'%s'; flock 9; echo today >&9; grep -x today '%s'" % (p, p)).returncode == 0
     assert read(p) == b"today\n"
     with open(p, "ab") as f:
         fcntl.flock(f, fcntl.LOCK_EX)
-        assert read(p).endswith(b"note=today\n")
+        assert read(p) == b"today\n"
     os.unlink(p)
 
 

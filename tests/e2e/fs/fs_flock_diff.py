@@ -6,7 +6,7 @@ import shutil
 import subprocess
 import tempfile
 
-from mountlib import BUILD, SLOW
+from mountlib import BUILD, SLOW, show
 from seed import rng
 
 # seconds: 8
@@ -20,6 +20,7 @@ def test_differential(m):
             done = subprocess.run([os.path.join(BUILD, "tests/e2e/flock_diff"), local, m.dir, str(seed), str(count)],
                                   check=False, capture_output=True, text=True, timeout=170)
             assert done.returncode == 0, done.stdout[-4000:] + done.stderr
-        assert os.listdir(m.dir) == []
+        # A descriptor that was closed without a lock request has left an empty file.
+        assert [name for name in os.listdir(m.dir) if show(m.path(name))] == []
     finally:
         shutil.rmtree(local)

@@ -207,7 +207,7 @@ def other_user(p, q):
 
 
 def test_symlink(m):
-    p = m.path("sym")
+    p = m.path("sym.lock")
     text = "user@host.1234:1700000000"
     os.symlink(text, p)
     st = os.lstat(p)
@@ -219,7 +219,7 @@ def test_symlink(m):
         with fails("EEXIST"):
             refused()
     with os.scandir(m.dir) as entries:
-        assert [e.is_symlink() for e in entries if e.name == "sym"] == [True]
+        assert [e.is_symlink() for e in entries if e.name == "sym.lock"] == [True]
     with fails("ENODATA"):
         token(p)  # So Linux has it: symbolic links have no attributes of this kind.
     time.sleep(0.05)
@@ -317,12 +317,13 @@ def test_link_refused(m):
     with fails("EPERM"):
         os.link(m.path("l.lock"), m.path("l2"))
     os.rmdir(m.path("l.lock"))
-    os.symlink("text", m.path("l"))
-    os.link(m.path("l"), m.path("l2"), follow_symlinks=False)
-    assert os.readlink(m.path("l2")) == "text"
-    os.unlink(m.path("l"))
-    assert os.readlink(m.path("l2")) == "text"
-    os.unlink(m.path("l2"))
+    for name in ("l", "l.lock"):
+        os.symlink("text", m.path(name))
+        os.link(m.path(name), m.path("l2"), follow_symlinks=False)
+        assert os.readlink(m.path("l2")) == "text"
+        os.unlink(m.path(name))
+        assert os.readlink(m.path("l2")) == "text"
+        os.unlink(m.path("l2"))
     take(m.path("l"))
     os.mkdir(m.path("l2"))
     with fails("EEXIST"):
@@ -336,7 +337,7 @@ def test_link_refused(m):
 def test_rename(m):
     a, b = m.path("ra"), m.path("rb")
     fd = acquire(a)
-    os.write(fd, b"a note\n")
+    os.write(fd, b"a note\nrenew\n")  # Without `renew`, the rename turns the lease into a file.
     t, ino = token(a), os.stat(a).st_ino
     os.rename(a, b)
     with fails("ENOENT"):
@@ -348,6 +349,7 @@ def test_rename(m):
     assert show(b)["ttl_ms"] == "500000"
     assert b"note=a note" in os.pread(fd, 4096, 0)
     take(a)  # The old name is free.
+    say(a, "renew")
     with fails("EEXIST"):
         os.rename(a, b)
     with fails("EEXIST"):
@@ -395,10 +397,11 @@ def test_rename_directories(m):
     os.mkdir(m.path("d.lock"))
     os.rmdir(m.path("d.lock"))
     os.rmdir(m.path("d2"))
-    os.symlink("text", m.path("s"))
-    os.rename(m.path("s"), m.path("s2"))
-    assert os.readlink(m.path("s2")) == "text"
-    os.unlink(m.path("s2"))
+    for name in ("s", "s.lock"):
+        os.symlink("text", m.path(name))
+        os.rename(m.path(name), m.path("s2"))
+        assert os.readlink(m.path("s2")) == "text"
+        os.unlink(m.path("s2"))
 
 
 def test_rename_a_directory_in_use(m):
@@ -481,7 +484,7 @@ def test_waiter_and_rename(m):
             os._exit(status)
     wait_until(lambda: show(m.path(".holdfast", "status"))["waiters"] == "1")
     os.rename(p, q)
-    assert show(q)["waiters"] == "1" and not os.path.exists(p)
+    assert show(m.path(".holdfast", "locks", "w2"))["waiters"] == "1" and not os.path.exists(p)
     fcntl.lockf(fd, fcntl.LOCK_UN)
     os.read(is_told, 1)
     other = os.open(q, os.O_RDWR)
@@ -499,7 +502,7 @@ def test_waiter_and_rename(m):
 
 def test_poll_and_rename(m):
     """Who polls a lease hears that it is wanted under its new name."""
-    p, q = m.path("p1"), m.path("p2")
+    p, q = m.path("p1"), m.path("p2.lock")
     fd = acquire(p)
     waiter = []
 
@@ -546,9 +549,9 @@ def test_shell(m):
         # `set -e` ignores the status of a command that is negated with `!`.
         no() { if "$@" 2>/dev/null; then echo "succeeded: $*" >&2; exit 1; fi; }
         cp "$2" copied; grep -q 'note=from a file' copied; no cp -n "$2" copied/
-        mv copied moved; grep -q 'note=from a file' moved; test ! -e copied
+        mv copied moved; grep -qx 'from a file' moved; test ! -e copied
         ln moved linked; test moved -ef linked; no ln moved linked; rm moved
-        grep -q 'note=from a file' linked; rm linked
+        grep -qx 'from a file' linked; rm linked
         ln -s some/text link; test "$(readlink link)" = some/text; test -L link
         no ln -s other link; rm link
         mkdir a.lock; no mkdir a.lock; test -d a.lock; touch a.lock; mkdir -p a.lock
@@ -586,6 +589,7 @@ def test_say(m):
     """A note on one of two names is that name's."""
     take(m.path("n1"))
     say(m.path("n1"), "one")
+    say(m.path("n1"), "renew")  # Otherwise the text is the contents of one file.
     os.link(m.path("n1"), m.path("n2"))
     say(m.path("n2"), "two")
     assert (show(m.path("n1"))["note"], show(m.path("n2"))["note"]) == ("one", "two")

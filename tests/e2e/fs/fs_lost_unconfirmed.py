@@ -32,7 +32,8 @@ CALLS = {
     "first renew": (f"{TRY}; time.sleep({TTL_MS / 4000})", 'os.write(fd, b"renew")'),
     "flock": ("", TRY),
     "flock after reopening": ("os.close(fd); fd = os.open(sys.argv[1], os.O_RDWR)", TRY),
-    "rename": ("", 'os.rename(sys.argv[1], sys.argv[1] + ".new")'),
+    # Under an ordinary name, the lease would become a file.
+    "rename": ("", 'os.rename(sys.argv[1], sys.argv[1] + ".lock")'),
 }
 
 
@@ -70,7 +71,7 @@ def test_job_gets_no_grace_period_when_the_mount_gives_up_its_lock():
             thread.returned()
             race.gate.release()
             wait_for(lambda: attempt(b.flock, "job") == "ok")
-            wait_for(lambda: attempt(b.flock, "job.new") == "ok")
+            wait_for(lambda: attempt(b.flock, "job.lock") == "ok")
             assert was_killed(worker), "the job still runs after the next grant"
 
     with racing("lost=TERM,grace=10m,timeout=3s", "") as race:

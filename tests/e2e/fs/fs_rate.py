@@ -34,7 +34,7 @@ def test_rate(m):
     with fails("EAGAIN"):
         os.mkdir(m.path("rated2"))
     with fails("EAGAIN"):
-        os.symlink("text", m.path("rated3"))
+        os.symlink("text", m.path("rated3.lock"))
     with fails("ENOENT"):
         os.stat(paths[2])
     os.close(fd)

@@ -11,7 +11,7 @@ def test_first_read_after_a_rename_returns_a_report_or_enoent():
     def check(is_remote):
         a, b = race.hosts()
         holder = b if is_remote else a
-        holder.create("job")
+        holder.create("job", b"renew\n")  # Otherwise the rename turns the lease into a file.
         fd = a.open("job", os.O_RDONLY)
         os.rename(holder.path("job"), holder.path("moved"))
         race.settle()

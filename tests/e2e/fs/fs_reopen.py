@@ -44,6 +44,8 @@ def test_free_name_can_be_created_after_the_kernel_has_evicted_it():
     def check(create, expected):
         path = m.path(create.__name__)
         fd = os.open(path, os.O_CREAT)
+        for operation in fcntl.LOCK_EX, fcntl.LOCK_UN:  # Otherwise the close stores a file.
+            fcntl.flock(fd, operation)
         # The watch keeps the inode, so the mount receives no FORGET when the remount evicts the name.
         assert libc.inotify_add_watch(watches, b"/proc/self/fd/%d" % fd, IN_DELETE_SELF) >= 0
         os.close(fd)

@@ -45,6 +45,20 @@ def check_report(path):
     return expected
 
 
+@contextlib.contextmanager
+def held_by_a_child(path, n_holders=1):
+    """Take shared locks in another process, because a holder reads its file and not the report.
+
+    The descriptors are read-only, because a locked file that is open for writing offers no report to sendfile."""
+    script = 'for _ in $(seq $1); do exec {fd}<"$0"; flock -s $fd; done; echo locked; read -r _'
+    if not os.path.exists(path):
+        os.close(os.open(path, os.O_CREAT | os.O_WRONLY))
+    with subprocess.Popen(["bash", "-c", script, path, str(n_holders)], stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE) as child:
+        assert child.stdout.readline() == b"locked\n"
+        yield
+
+
 def test_splice_returns_the_lock_report(m):
     take(m.path("job"))
     say(m.path("job"), "a note")
@@ -60,9 +74,7 @@ def test_busybox_cat_prints_the_report(m):
 
 
 def test_report_of_many_holders_is_complete(m):
-    with contextlib.ExitStack() as stack:
-        for _ in range(100):
-            fcntl.flock(stack.enter_context(opened(m.path("shared"), os.O_RDWR | os.O_CREAT)), fcntl.LOCK_SH)
+    with held_by_a_child(m.path("shared"), n_holders=100):
         for path in (m.path("shared"), control(m, "locks/shared")):
             report = check_report(path)
             assert report.count(b"token=") == 100 and len(report) > 3 * 4096
@@ -82,14 +94,17 @@ def test_each_open_sees_the_current_report(m):
 
 def test_report_follows_a_change_of_holder(m):
     path = m.path("handed")
-    with opened(path, os.O_RDWR | os.O_CREAT) as holder:
-        os.write(holder, b"text\n")
-        fcntl.flock(holder, fcntl.LOCK_EX)
-        with opened(path) as earlier:
-            first = without_times(by_sendfile(earlier))
-            fcntl.flock(holder, fcntl.LOCK_UN)
-            assert fetch(path, by_sendfile) == b"text\n" and os.stat(path).st_size == 5
+    with contextlib.ExitStack() as stack:
+        with held_by_a_child(path):
+            first = without_times(by_sendfile(stack.enter_context(opened(path))))
+            assert b"token=" in first
+        with opened(path, os.O_RDWR) as holder:
             fcntl.flock(holder, fcntl.LOCK_EX)
+            os.write(holder, b"text\n")
+            assert fetch(path, by_sendfile) == b"text\n" and os.stat(path).st_size == 5
+            os.ftruncate(holder, 0)
+            fcntl.flock(holder, fcntl.LOCK_UN)
+        with held_by_a_child(path):
             assert check_report(path) != first
 
 

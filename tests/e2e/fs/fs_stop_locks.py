@@ -144,7 +144,7 @@ def test_stopping_mount_serves_its_jobs_but_grants_no_lock():
             job.pid("confirmed")
             job.other.close(busy)
             assert outcome(waiter) == "ENOTCONN"
-            assert attempt(job.host.flock, "new") == "ENOTCONN"
+            assert attempt(fcntl.flock, job.host.open("new", os.O_CREAT), fcntl.LOCK_EX) == "ENOTCONN"
             assert attempt(job.host.open, "lease", EXCL) == "ENOTCONN"
             job.kill()
             wait_for("the daemon to exit", 60, lambda: not is_working(daemon))

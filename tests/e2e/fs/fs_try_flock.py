@@ -1,4 +1,4 @@
-"""On a `files` mount, a non-blocking flock fails only with EWOULDBLOCK, and the log gives the cause."""
+"""A non-blocking flock reports a failure as EWOULDBLOCK, and the log gives the cause."""
 import fcntl
 import os
 
@@ -14,8 +14,8 @@ def try_flock(fd, mode=fcntl.LOCK_EX):
     fcntl.flock(fd, mode | fcntl.LOCK_NB)
 
 
-def test_timeout_is_a_busy_lock_only_for_flock_on_a_files_mount():
-    def check(options, expected, restarts):
+def test_timeout_is_a_busy_lock_only_for_flock():
+    def check(options, restarts):
         with racing(f"timeout=3s,{options}", "") as race:
             a, b = race.hosts()
             fds = [a.open(name, os.O_CREAT | os.O_RDWR) for name in "abc"]
@@ -24,16 +24,16 @@ def test_timeout_is_a_busy_lock_only_for_flock_on_a_files_mount():
                 (fcntl.lockf, fds[2], fcntl.LOCK_EX | fcntl.LOCK_NB), (take, a, "d", "0"))]
             if restarts:
                 a.mount.kill_daemon()
-            assert list(map(outcome, calls)) == [expected, expected, "ETIMEDOUT", "ETIMEDOUT"]
-            wait_for(lambda: ("errno=ETIMEDOUT" in a.mount.process.text()) == (expected == "EAGAIN"))
+            assert list(map(outcome, calls)) == ["EAGAIN", "EAGAIN", "ETIMEDOUT", "ETIMEDOUT"]
+            wait_for(lambda: "errno=ETIMEDOUT" in a.mount.process.text())
             race.gate.release()
             take(b, "b")
             try_flock(fds[0])
 
-    check_all(check, (("files", "EAGAIN", False), ("files,persist", "EAGAIN", True), ("", "ETIMEDOUT", False)))
+    check_all(check, (("files", False), ("files,persist", True), ("", False)))
 
 
-def test_lost_descriptor_is_busy_only_for_a_non_blocking_request():
+def test_lost_descriptor_of_a_files_mount_is_busy_only_for_a_non_blocking_request():
     with racing("files") as race:
         a, b = race.hosts()
         fd = a.flock("job")
@@ -44,5 +44,6 @@ def test_lost_descriptor_is_busy_only_for_a_non_blocking_request():
 
 
 def test_dotnet_can_still_open_a_wait_descriptor_and_a_control_file():
-    with racing("files") as race, open(race.mounts[0].path(".holdfast/status")) as status:
-        assert attempt(try_flock, take(race.hosts()[0], "job")) == attempt(try_flock, status) == "ENOLCK"
+    for options in "files", "":
+        with racing(options) as race, open(race.mounts[0].path(".holdfast/status")) as status:
+            assert attempt(try_flock, take(race.hosts()[0], "job")) == attempt(try_flock, status) == "ENOLCK"

@@ -1,4 +1,5 @@
 """An open in a wait directory shares the queue, modes, report and limits of flock, and keeps its deadline."""
+import fcntl
 import itertools
 import json
 import os
@@ -123,7 +124,9 @@ def test_quota_counts_opens_and_flocks_together():
                 host, = new_hosts("d", m)
                 fd = take(host, "one")
                 host.flock("two")
-                assert probe(host, "three", "forever") == attempt(host.flock, "three") == "ENOLCK"
+                assert probe(host, "three", "forever") == "ENOLCK"
+                assert attempt(fcntl.flock, host.open("three", os.O_CREAT), fcntl.LOCK_EX) == "ENOLCK"
+                assert attempt(host.flock, "three") == "EAGAIN"  # A non-blocking flock reports a busy lock.
                 host.close(fd)
                 host.wait_free("one")
                 assert probe(host, "three") == "ok"

@@ -325,7 +325,7 @@ def test_a_watched_file_is_deleted_when_its_hold_ends(m):
     lock_dir = m.path("i2.lock")
     deleted_self(lock_dir, lambda: os.mkdir(lock_dir), lambda: os.rmdir(lock_dir))
     deleted_self(lock_dir, lambda: os.mkdir(lock_dir), lambda: shorten(lock_dir))
-    link = m.path("i3")
+    link = m.path("i3.lock")
     deleted_self(link, lambda: os.symlink("me", link), lambda: os.unlink(link), DONT_FOLLOW)
 
 

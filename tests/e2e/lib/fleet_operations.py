@@ -188,7 +188,7 @@ class Fleet:
             except Failed as error:
                 raise Failed(f"{error}: {json.dumps(findings(host), indent=1)}\n{host.last_words()[-3000:]}") from None
             check(can_lock(host), f"doctor finds nothing on {host.name}, which cannot lock")
-            host.run(f"flock /locks/free grep -x host={identity} /locks/free")
+            host.run(f"flock /locks/free grep -x host={identity} /locks/.holdfast/locks/free")
         for host in self.blank:
             check(findings(host) and not can_lock(host), f"{host.name} has not joined, but seems to work")
         self.probe.run("holdfast cluster join " + self.token())

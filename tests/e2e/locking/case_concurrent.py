@@ -111,7 +111,7 @@ class Actor:
 
     def run(self):
         uses = [self.use_lock] * 3
-        if self.mount != "host-default":  # There, a locked file shows the report and is writable only by its holder.
+        if self.mount != "host-default":  # There, an empty lock reads as its report, and only its holder can write.
             uses += [self.read, lambda fd, descriptor: self.append(fd, descriptor, False)]
         for _ in range(3):
             if self.random.random() < 0.3:

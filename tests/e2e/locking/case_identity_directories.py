@@ -2,10 +2,12 @@
 """Directories keep their identity across a rename on any host, and lock directories protect their entries."""
 # seconds: 4
 import errno
+import fcntl
 import os
 import subprocess
 
 from cluster import equal, expect_errno, run_case, wait_for
+from lock_files import CREATE
 from two_hosts import expect_locked, finish, mount_pair, run_checks, start_cluster
 
 
@@ -61,7 +63,8 @@ def removed_directory_is_not_its_successor(a, b):
     directory = b.open("jobs", os.O_RDONLY | os.O_DIRECTORY)
     os.rmdir(a.path("jobs"))
     a.mkdir("jobs")
-    expect_errno((errno.ENOENT, errno.ESTALE), lambda: b.flock("job", directory), "flock in a removed directory")
+    expect_errno((errno.ENOENT, errno.ESTALE), lambda: fcntl.flock(b.open("job", CREATE, directory), fcntl.LOCK_EX),
+                 "flock in a removed directory")
     wait_for("st_nlink 0", 60, lambda: os.fstat(directory).st_nlink == 0)  # The kernel caches attributes briefly.
     equal(a.names("jobs"), [], "the successor")
 

@@ -12,12 +12,12 @@ from two_hosts import expect_locked, finish, mount_pair, run_checks, start_clust
 def token_rises_with_rename(a, b):
     b.create("tmp.b")
     a.create("tmp.a")
-    a.rename("tmp.a", "job")
-    first = a.token("job")
-    a.unlink("job")
-    b.rename("tmp.b", "job")
-    check(b.token("job") > first, "the second holder's token is not higher")
-    equal(int(a.report("job")["token"]), b.token("job"), "the token on the other host")
+    a.rename("tmp.a", "job.lock")
+    first = a.token("job.lock")
+    a.unlink("job.lock")
+    b.rename("tmp.b", "job.lock")
+    check(b.token("job.lock") > first, "the second holder's token is not higher")
+    equal(int(a.report("job.lock")["token"]), b.token("job.lock"), "the token on the other host")
 
 
 def token_rises_with_directory_rename(a, b):
@@ -37,7 +37,7 @@ def token_rises_with_link(a, b):
 
 
 def old_tokens_stay_valid(a, b):
-    a.create("first")
+    a.create("first", b"renew\n")  # Otherwise the rename turns the lease into a file.
     tokens = [a.token("first")]
     for old, new in (("first", "second"), ("second", "job")):
         a.rename(old, new)
@@ -115,11 +115,11 @@ def refused_chmod_keeps_the_lock(a, b):
 
 def main(t):
     c = start_cluster(t)
-    both = [token_rises_with_directory_rename, token_rises_with_link, descriptor_reports_the_new_token]
+    both = [token_rises_with_directory_rename, token_rises_with_link, descriptor_reports_the_new_token,
+            plain_rename_publishes_a_file]
     run_checks((mount_pair(c), [*both, token_rises_with_rename, old_tokens_stay_valid]),
                (mount_pair(c, "files"), [*both, renamed_lock_ends_with_killed_holder, renamed_lock_stays_after_exit,
-                                         plain_rename_publishes_a_file, holder_replaces_its_lock_file,
-                                         refused_chmod_keeps_the_lock]))
+                                         holder_replaces_its_lock_file, refused_chmod_keeps_the_lock]))
 
 
 if __name__ == "__main__":

@@ -94,7 +94,8 @@ def removed_file_cannot_be_locked(a, b):
     a.write("job", b"text")
     fd = a.open("job")
     b.unlink("job")
-    expect_errno(errno.ESTALE, lambda: try_lock(fd), "flock of a removed file")
+    expect_errno(errno.ESTALE, lambda: fcntl.flock(fd, fcntl.LOCK_EX), "flock of a removed file")
+    expect_locked(fd, "a non-blocking flock of a removed file")
     equal(b.names(), [], "the directory")
 
 

@@ -149,7 +149,7 @@ def holder_removes_a_link_of_another_mount(a, b):
 
 
 def waiter_of_a_renamed_lease_writes_to_the_old_name(a, b):
-    a.create("job")
+    a.create("job", b"renew\n")  # The rename would otherwise turn the lease into a file.
     fd = b.open("job")
     waiter = b.queue("job", fd)
     a.rename("job", "moved")
@@ -162,7 +162,7 @@ def waiter_of_a_renamed_lease_writes_to_the_old_name(a, b):
 
 
 def waiter_of_a_renamed_lease_locks_the_old_name_again(a, b):
-    a.create("job")
+    a.create("job", b"renew\n")
     fd = b.open("job")
     waiter = b.queue("job", fd)
     a.rename("job", "moved")
@@ -394,7 +394,7 @@ def descriptor_does_not_lock_a_link_of_its_removed_file(a, b):
     a.unlink("link")
     a.unlink("job")
     a.flock("job")
-    expect_errno(errno.ESTALE, lambda: try_lock(fd), "flock beside the holder of the opened name")
+    expect_errno(errno.ESTALE, lambda: fcntl.flock(fd, fcntl.LOCK_EX), "flock beside the holder of the opened name")
 
 
 def holder_that_waited_behind_a_lease_keeps_its_mode(a, b):

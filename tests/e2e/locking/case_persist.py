@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""With the option persist, names outlive their creator.  A mount warns when a program needs persist or files."""
+"""With the option persist, names outlive their creator.  A mount warns when a program needs persist."""
 # seconds: 3
 import errno
 import os
@@ -63,20 +63,10 @@ def creator_exits_at_once(a, b):
     wait_for("a warning that names persist", 60, warned)
 
 
-def holder_overwrites_after_reading_report(a, _):
-    a.write("counter", b"41")
-    fd = a.flock("counter")
-    check(os.pread(fd, 4096, 0).startswith(b"owner="), "the holder did not read the report")
-    equal(warnings(a, "files"), [], "warnings before the write")
-    os.pwrite(fd, b"1", 0)
-    wait_for("a warning that names files", 60, lambda: warnings(a, "files"))
-
-
 def main(t):
     c = start_cluster(t)
     run_checks((mount_pair(c, "persist"), [names_outlive_creator, later_step_removes_lock, names_are_not_locks]),
-               (mount_pair(c, "files"), [creator_exits_at_once]),
-               (mount_pair(c), [holder_overwrites_after_reading_report]))
+               (mount_pair(c, "files"), [creator_exits_at_once]))
 
 
 if __name__ == "__main__":

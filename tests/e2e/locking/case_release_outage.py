@@ -38,7 +38,7 @@ def fails(*argv, **options):
 # The lock's name: how it is acquired, the call during the outage, and whether that call releases it.
 CASES = {
     "excl": (create, times_out(os.unlink), True),
-    "symlink": (lambda path: os.symlink("owner", path), times_out(os.unlink), True),
+    "symlink.lock": (lambda path: os.symlink("owner", path), times_out(os.unlink), True),
     "link": (link, times_out(os.unlink), True),
     "mkdir.lock": (os.mkdir, times_out(os.rmdir), True),
     "rm": (create, fails("rm"), True),

@@ -60,7 +60,8 @@ def events_arrive(mount, remote, directory):
     with Inotify() as watcher:
         watcher.watch(mount.path(directory), CREATE | DELETE | MOVED_TO)
         wait_for_subscription(remote, directory, watcher.read)
-        os.close(remote.acquire(directory + "/old"))
+        with open(remote.path(directory + "/old"), "xb") as lease:
+            lease.write(b"renew\n")  # The rename would otherwise turn the lease into a file.
         watcher.wait(CREATE, "old")
         os.rename(remote.path(directory + "/old"), remote.path(directory + "/new"))
         watcher.wait(MOVED_TO, "new")

@@ -28,8 +28,7 @@ def status(directory):
 
 
 def waiters(path):
-    with open(path, encoding="utf-8") as f:
-        return int(re.search(r"^waiters=(\d+)$", f.read(), re.M)[1])
+    return int(re.search(rb"^waiters=(\d+)$", os.getxattr(path, "user.holdfast.report"), re.M)[1])
 
 
 def install(program, text=None):

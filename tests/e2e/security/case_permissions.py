@@ -84,7 +84,7 @@ def name_descriptor_cannot_reach_private_file(a, b):
                 "futimens": lambda: os.utime(early), "truncate": lambda: os.truncate(again, 1),
                 "link": lambda: os.link(again, a.path("link"), src_dir_fd=early),
                 "read": lambda: os.pread(early, 99, 0), "write": lambda: os.pwrite(early, b"x", 0),
-                "ftruncate": lambda: os.ftruncate(early, 1), "flock": lambda: try_lock(early),
+                "ftruncate": lambda: os.ftruncate(early, 1), "flock": lambda: fcntl.flock(early, fcntl.LOCK_EX),
                 "lockf": lambda: fcntl.lockf(early, fcntl.LOCK_EX | fcntl.LOCK_NB),
                 "reopening": lambda: os.read(a.open(again, dir_fd=early), 99),
             })
@@ -154,7 +154,8 @@ def name_descriptor_cannot_reach_private_lease(a, b):
         with user(BOB):
             expect_refused({
                 "read": lambda: os.pread(early, 999, 0), "note": lambda: os.write(early, b"text"),
-                "getxattr": lambda: os.getxattr(early, "user.holdfast.report"), "flock": lambda: try_lock(early),
+                "getxattr": lambda: os.getxattr(early, "user.holdfast.report"),
+                "flock": lambda: fcntl.flock(early, fcntl.LOCK_EX),
                 "release": lambda: os.write(early, b"release %d" % token),
                 "renew": lambda: os.write(early, b"renew 10ms %d" % token),
             })

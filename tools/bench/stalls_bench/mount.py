@@ -272,11 +272,12 @@ def directories(u: User) -> Iterator[Call]:
 
 def symlinks(u: User) -> Iterator[Call]:
     def call() -> None:
-        os.symlink("t" * NOTE_MAX, u.name)
-        lib.equal(os.readlink(u.name), "t" * NOTE_MAX, "the target")
-        os.unlink(u.name)
+        for name in (u.name, f"{u.name}.lock"):
+            os.symlink("t" * NOTE_MAX, name)
+            lib.equal(os.readlink(name), "t" * NOTE_MAX, "the target")
+            os.unlink(name)
         for size in (NOTE_MAX + 1, 4095):
-            fails(errno.ENAMETOOLONG, os.symlink, "t" * size, u.name)
+            fails(errno.ENAMETOOLONG, os.symlink, "t" * size, f"{u.name}.lock")
     yield call
 
 
@@ -370,6 +371,8 @@ def write(flags: int, data: bytes, result: int) -> Steps:
     """`result` is the number of bytes written, or a negative errno."""
     def steps(u: User) -> Iterator[Call]:
         fd = create(u.name, flags)
+        if flags & os.O_EXCL:
+            os.write(fd, b"renew\n")  # A long write would otherwise turn the lease into a file.
         if result < 0:
             yield lambda: fails(-result, os.write, fd, data)
         else:
