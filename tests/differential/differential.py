@@ -13,6 +13,7 @@ test fails if that list differs from `differences.py`.
 
     -o files,persist -n 50000 --first-seed 1 --keep-going   search for long, and group the failures by kind
     -o default -n 20000 --keep-going                        search on default mounts (default/trial.py)
+    --ordinary -n 5000                                      compare default mounts with a disk (ordinary/trial.py)
     -o files --seed 58                                      print one sequence
     -o files --replay FILE                                  replay a failure, which is printed in minimized form
     --local                                                 check the test itself on two local directories
@@ -24,6 +25,7 @@ correct outcomes: blocking calls that convert a lock or could deadlock, changes 
 changes to a lease's mode or owner by another process of its user or root.
 """
 import argparse
+import glob
 import os
 import sys
 
@@ -31,13 +33,15 @@ from cluster import Test, check, run_case
 from default.generator import WEIGHTS as DEFAULT_WEIGHTS
 from differences import check_manual
 from generate import WEIGHTS
-from mounts import select_mounts, start_mounts
+from mounts import is_default, select_mounts, start_mounts
+from ordinary.generator import WEIGHTS as ORDINARY_WEIGHTS
 from search import Search, replay
 from steps import RESTART, SYNTAX, Sequence, parse
 from trial import Setup, Statistics
 from workers import Pool
 
 OPTION_SETS = ("files", "files,persist", "default")
+REGRESSIONS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "default", "regressions")
 
 
 def sequence_file(path: str) -> Sequence:
@@ -60,14 +64,20 @@ def parse_arguments(arguments: list[str]) -> argparse.Namespace:
     add("-k", "--keep-going", action="store_true", help="continue after a failure, and group the failures by kind")
     add("--without", nargs="+", default=[], choices=SYNTAX, metavar="OP", help="do not generate these operations")
     add("--timeout", type=float, default=30, metavar="SECONDS", help="limit for an asynchronous release or grant (30)")
-    add("--local", action="store_true", help="check the test itself: use a local directory instead of the mounts")
-    return parser.parse_args(arguments)
+    reference = parser.add_mutually_exclusive_group().add_argument
+    reference("--ordinary", action="store_true", help="compare default mounts with a disk, without O_EXCL or commands")
+    reference("--local", action="store_true", help="check the test itself on a local directory instead of the mounts")
+    parsed = parser.parse_args(arguments)
+    if parsed.ordinary and not all(map(is_default, parsed.options or ())):
+        parser.error("--ordinary needs default mounts; remove files, persist and local from -o")
+    return parsed
 
 
 def run(setup: Setup, arguments: argparse.Namespace) -> bool:
     """Return whether all sequences have passed."""
     if arguments.replay:
-        known = {*(DEFAULT_WEIGHTS if setup.is_default else WEIGHTS), RESTART.op}
+        known = {*(ORDINARY_WEIGHTS if setup.is_ordinary else DEFAULT_WEIGHTS if setup.is_default else WEIGHTS),
+                 RESTART.op}
         unknown = {step.op for step in arguments.replay.steps} - known
         check(not unknown, f"cannot replay {sorted(unknown)} with these mount options; select others with -o")
         mismatch = replay(setup, arguments.replay, Statistics())
@@ -77,6 +87,9 @@ def run(setup: Setup, arguments: argparse.Namespace) -> bool:
     if arguments.seed is not None:
         print(f"# seed {arguments.seed}, all steps\n{search.run(arguments.seed)}\n")
     else:
+        if setup.is_default and not setup.is_ordinary:
+            for path in sorted(glob.glob(f"{REGRESSIONS}/*.txt")):
+                search.repeat(os.path.basename(path), sequence_file(path))
         for seed in range(arguments.first_seed, arguments.first_seed + arguments.sequences):
             search.run(seed)
             if search.failures and not arguments.keep_going:
@@ -92,11 +105,11 @@ def main(t: Test, defaults: tuple[str, ...] = ()) -> None:
     reference, local = (os.path.join(t.directory, name) for name in ("reference", "local"))
     os.mkdir(reference)
     os.mkdir(local)
-    cluster, option_sets = t.cluster(1), arguments.options or OPTION_SETS
+    cluster, option_sets = t.cluster(1), arguments.options or (["default"] if arguments.ordinary else OPTION_SETS)
     mounts = {"local": []} if arguments.local else start_mounts(t, cluster, option_sets)
     pool = Pool(t.program("differential_worker"))
     setup = Setup(pool, (local, local), reference, False, arguments.local, arguments.timeout,
-                  lambda path, token: cluster.cli("break", path, "--token", token))
+                  lambda path, token: cluster.cli("break", path, "--token", token), is_ordinary=arguments.ordinary)
     failed = []
     try:
         for options in mounts:

@@ -5,11 +5,13 @@
     user p0 1001 1001 2000 002      the uid, gid, supplementary group and umask of p0 (default: root, 022)
     p0 open f1 d/a O_RDWR|O_CREAT   process p0 opens a path and names the descriptor f1
     p0 flock f1 exclusive wait      a blocking call; without "wait" it does not block
+    p0 pwrite f1 w2*150 0           with the model of default mounts, "w2*150" is the text "w2" repeated 150 times
     p1 rename f2:a b                "f2:a" is the path "a" relative to the directory descriptor f2
 
 p0 and p2 use the first mount, p1 and p3 the second, and a child uses the mount of its parent.  A step whose process
 or descriptor does not exist is skipped, so any subset of a sequence is a valid sequence.
 """
+import os
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -28,7 +30,7 @@ SYNTAX = {
     "rename": "PATH PATH [FLAG]", "link": "PATH PATH", "symlink": "PATH TARGET",
     "unlink": "PATH", "mkdir": "PATH [MODE]", "rmdir": "PATH",
     # Only for default mounts.  "expire" shortens the TTL of a lease and waits, and "break" runs `holdfast break`.
-    "fsync": "FD", "renew": "FD", "release": "FD", "expire": "FD", "break": "PATH",
+    "fsync": "FD", "renew": "FD", "keep": "FD", "release": "FD", "expire": "FD", "break": "PATH",
     # Kill the daemons of both mounts.  Only the explorer generates this step, and its process does not matter.
     "restart": "",
 }
@@ -66,6 +68,15 @@ class Sequence:
         users = (f"user {name} {u.uid} {u.gid} {u.group} {u.umask:03o}" for name, u in self.users.items())
         top = "top {:o} {} {}".format(*self.top)
         return "\n".join((f"observer {self.observer}", top, *users, *map(str, self.steps)))
+
+
+def open_flags(text: str) -> int:
+    return sum(getattr(os, flag) for flag in text.split("|"))
+
+
+def expand_text(word: str) -> str:
+    text, _, count = word.partition("*")
+    return text * int(count or 1)
 
 
 def parse(text: str) -> Sequence:

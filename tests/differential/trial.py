@@ -33,6 +33,7 @@ class Setup:
     is_default: bool = False  # The mounts lack the option `files`.
     restart_daemons: Callable[[], None] = lambda: None  # A local directory has no daemon.
     n_trials: int = 0
+    is_ordinary: bool = False  # Default mounts are compared with a disk, and not with the model.
 
 
 @dataclass
@@ -45,6 +46,9 @@ class Statistics:
     denied: int = 0
     skipped: int = 0  # System calls on default mounts that have no single correct result.
     unpredicted: int = 0  # Such calls that were made nevertheless, at the end of a sequence.
+    reports: int = 0  # Reads of an ordinary program that returned a lock's report.
+    vanished: int = 0  # Names that such a program has locked without leaving a file.
+    refused: int = 0  # Its calls that only the mount has refused.
 
 
 class Trial:

@@ -16,7 +16,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#define TEXT_MAX 256
+#define TEXT_MAX 512
 #define FD_LIMIT 1024
 
 struct request {

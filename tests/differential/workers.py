@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from failure import Mismatch
 
-REQUEST = struct.Struct("16s5q256s256s")
+REQUEST = struct.Struct("16s5q512s512s")
 RESPONSE = struct.Struct("7q")
 HANG_S = 60  # Only detects a system call that never returns.
 

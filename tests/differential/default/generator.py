@@ -9,9 +9,11 @@ from steps import INITIAL_PROCESSES, SYNTAX, Step, User
 
 WEIGHTS = {
     "open": 18, "close": 6, "fork": 0.7, "flock": 16, "setlk": 10, "ofd_setlk": 4,
-    "pwrite": 11, "ftruncate": 1.5, "pread": 3, "fstat": 3, "fsync": 1, "stat": 2,
-    "link": 6, "rename": 6, "unlink": 8, "renew": 2, "release": 1, "expire": 5, "break": 1,
+    "pwrite": 11, "ftruncate": 1.5, "pread": 5, "fstat": 3, "fsync": 1, "stat": 2,
+    "link": 6, "rename": 6, "unlink": 8, "renew": 2, "keep": 0.7, "release": 1.3, "expire": 5, "break": 1,
+    "fchmod": 0.7,
 }
+NAME_SETS = (("a", "b", "c"),) * 3 + (("a.lock", "b", "c.pid"), ("a", "b.lck", "c"), ("a.pid", "b.lock", "c"))
 TOP_MODES = (0o777, 0o777, 0o777, 0o1777, 0o1777, 0o2775, 0o755)
 
 
@@ -29,6 +31,9 @@ class DefaultGenerator:
         omitted = (*excluded, *choice(((), ("flock",), ("setlk", "ofd_setlk"), ("setlk", "ofd_setlk"))))
         self.weights = {op: weight for op, weight in WEIGHTS.items() if op not in omitted}
         self.lease_chance = choice((0, 0.15, 0.4))
+        self.names = choice(NAME_SETS)
+        if self.names != NAME_SETS[0]:  # The suffix of a name matters only for a lease.
+            self.lease_chance = choice((0.4, 0.7))
         self.pins_leases = seed % 8 == 0 and "renew" in self.weights  # Other sequences rarely lock a pinned lease.
         if self.pins_leases:
             self.lease_chance = 0.7
@@ -55,14 +60,16 @@ class DefaultGenerator:
         if op == "fork":
             return Step(process, op, (self.label("c"),))
         if op == "open":
-            name = choice((*"aaab", *model.names))
+            name = choice((*self.names[:1] * 3, self.names[1], *model.names))
             return Step(process, op, (self.label("f"), name, self.open_flags(name in model.names)))
         if not model.names:
             return None
-        name = choice(list(model.names) if self.chance(0.95) else "abc")
+        name = choice(list(model.names) if self.chance(0.95) else self.names)
         if (file := model.names.get(name)) and file.is_held and self.chance(0.6):
             process = (file.lease.opener if file.lease else choice(file.locks).process).name
-        return Step(process, op, (name, choice("abc".replace(name, ""))) if op in ("link", "rename") else (name,))
+        if op in ("link", "rename"):
+            return Step(process, op, (name, choice([other for other in self.names if other != name])))
+        return Step(process, op, (name,))
 
     def owner_step(self, model: Model, file: File) -> Step | None:
         """Let an owner of a lease pin it, open it again or lock it."""
@@ -76,8 +83,9 @@ class DefaultGenerator:
 
     def descriptor_step(self, model: Model, op: str) -> Step | None:
         choices = [(process.name, label, d) for process in model.processes.values()
-                   for label, d in process.descriptors.items() if op != "expire" or (d.file and d.file.lease is d)]
-        if not choices or (op in ("renew", "release") and not self.lease_chance):
+                   for label, d in process.descriptors.items()
+                   if op not in ("expire", "fchmod") or (d.file and d.file.lease is d)]
+        if not choices:
             return None
         if op in LOCKING and self.chance(0.5):  # Prefer a request that has to wait.
             choices = [(name, label, d) for name, label, d in choices
@@ -100,7 +108,9 @@ class DefaultGenerator:
             span = () if op == "flock" else ("0", "0") if self.chance(0.7) else (choice("012"), choice("012"))
             return (kind, *span, *("wait",) * (kind != "unlock" and self.chance(0.6)))
         if op == "pwrite":
-            return self.label("w"), choice("0013")
+            return self.label("w") + "*130" * self.chance(0.12), choice("0013")  # The long text exceeds a note.
+        if op == "fchmod":
+            return (choice(("666", "644")),)
         if op == "ftruncate":
             return (choice("002"),)
         return ("64", "0") if op == "pread" else ()

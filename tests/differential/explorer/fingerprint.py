@@ -15,7 +15,7 @@ from call import LOCKING
 from default import objects as model
 from default.disk import Ownership
 from default.model import Model
-from explorer.scenes import NAMES, Scene
+from explorer.scenes import NAMES, WITH_LOCK_FILE, Scene
 from steps import INITIAL_PROCESSES, Step
 
 Prediction = Model | disk.State  # For default mounts and for `files` mounts.
@@ -41,7 +41,7 @@ class History:
 
     def record(self, state: Prediction, step: Step) -> None:
         if step.op != "break":
-            for name in set(NAMES) & set(step.args):
+            for name in {*NAMES, *WITH_LOCK_FILE} & set(step.args):
                 self.seen[step.process, name] = state.names.get(name)
         if (d := descriptions(state, step.process).get(step.args[0])) is None:
             return
@@ -63,8 +63,8 @@ class Order(NamedTuple):
 class Encoder:
     """Converts a state to nested lists, in which positions in an Order replace names and identities."""
 
-    def __init__(self, state: Prediction, history: History, order: Order) -> None:
-        self.state, self.history, self.order = state, history, order
+    def __init__(self, scene: Scene, state: Prediction, history: History, order: Order) -> None:
+        self.scene, self.state, self.history, self.order = scene, state, history, order
         self.open = [list(descriptions(state, name).values())[::order.direction] for name in order.processes]
         # The open descriptions get their numbers first, so that the order of a set of locks does not matter.
         self.objects = list(itertools.chain(*self.open))
@@ -77,6 +77,8 @@ class Encoder:
             roots.append([self.history.seen.get((process, name)) for name in names] if opened else None)
         if isinstance(state, Model):
             roots += [state.lost, state.ended, state.expired]
+            # This set affects only the command words, and would multiply the states of the other scenes.
+            roots.append(state.commanded if self.scene.has_move("renew", "keep", "release") else None)
         encoded = [self.encode(roots)]
         for each in self.objects:  # The list grows while its members are encoded.
             encoded.append(self.encode(list(self.fields(each).values())))
@@ -86,7 +88,7 @@ class Encoder:
         if value is None or isinstance(value, int):
             return value
         if isinstance(value, str):
-            return self.order.names.index(value) if value in NAMES else value
+            return self.order.names.index(value) if value in self.order.names else value
         if isinstance(value, (list, tuple)):
             return [self.encode(member) for member in value]
         if isinstance(value, set):
@@ -123,16 +125,16 @@ def equivalent_orders(scene: Scene) -> Iterator[Order]:
 
     for processes in itertools.permutations(scene.moves):
         if roles(processes) == roles(tuple(scene.moves)):
-            for names in itertools.permutations(NAMES) if scene.names == NAMES else (NAMES,):
+            for names in itertools.permutations(NAMES) if scene.names == NAMES else (scene.pair,):
                 for direction in (1, -1)[:scene.descriptors_max]:
                     yield Order(names, processes, direction)
 
 
 def fingerprint(scene: Scene, state: Prediction, history: History) -> str:
     """Return a text that changes whenever the state does."""
-    return Encoder(state, history, Order(NAMES, tuple(scene.moves))).encode_state()
+    return Encoder(scene, state, history, Order(scene.pair, tuple(scene.moves))).encode_state()
 
 
 def canonical_fingerprint(scene: Scene, state: Prediction, history: History) -> str:
     """Return the same text for all states that differ only by a swap of names, descriptors or processes."""
-    return min(Encoder(state, history, order).encode_state() for order in equivalent_orders(scene))
+    return min(Encoder(scene, state, history, order).encode_state() for order in equivalent_orders(scene))

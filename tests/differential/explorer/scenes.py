@@ -7,6 +7,7 @@ from generate import TEAM
 from steps import Step, User
 
 NAMES = ("a", "b")
+WITH_LOCK_FILE = ("a.lock", "b")
 OPEN, CREATE = "open {new} {name} O_RDWR|O_CREAT", "open {new} {name} O_RDWR|O_CREAT|O_EXCL"
 # A move has up to three steps.  {fd} is any descriptor of the process, {new} is a new one, and {name} and {other} are
 # the two names in either order.
@@ -15,6 +16,9 @@ MOVES = {
     "create": CREATE,
     "pinned": CREATE + "; renew {new}",
     "lease": CREATE + "; close {new}",
+    "noted": CREATE + "; pwrite {new} w 0",
+    "temporary": CREATE + "; pwrite {new} saved 0; close {new}",
+    "truncate": OPEN + "|O_TRUNC",
     "store": OPEN + "; pwrite {new} w 0; close {new}",
     "hold": OPEN + "; flock {new} exclusive",
     "await": OPEN + "; flock {new} exclusive wait",
@@ -26,7 +30,10 @@ MOVES = {
     "link": "link {name} {other}",
     "close": "close {fd}",
     "write": "pwrite {fd} w 0",
+    "long": "pwrite {fd} w*257 0",
+    "chmod": "fchmod {fd} 666",
     "renew": "renew {fd}",
+    "keep": "keep {fd}",
     "release": "release {fd}",
     "flock": "flock {fd} exclusive",
     "flock_shared": "flock {fd} shared",
@@ -45,9 +52,17 @@ class Scene(NamedTuple):
     full_depth: int  # The number of moves before a release.
     options: str = "default"  # The mount options.
     descriptors_max: int = 2  # For each process.
-    names: tuple[str, ...] = NAMES  # Only the target of a rename or link can be another name.
+    names: tuple[str, ...] = NAMES  # Only the target of a rename or link can be the other name of the pair.
     users: Mapping[str, User] = {}  # Other processes run as root.
     top_mode: int = 0o777  # The mode of the directory.
+
+    @property
+    def pair(self) -> tuple[str, ...]:
+        """The two names that the moves can use."""
+        return WITH_LOCK_FILE if self.names[0] == WITH_LOCK_FILE[0] else NAMES
+
+    def has_move(self, *words: str) -> bool:
+        return any(word in moves.split() for moves in self.moves.values() for word in words)
 
 
 def both(moves: str, second: str = "p1") -> dict[str, str]:
@@ -78,6 +93,14 @@ SCENES = {
     "waiters": Scene({"p0": "hold write close unlink rename link", "p1": "await"}, 3, 5),
     # The calls that the guides recommend: no rename or link, no lock on a lease, and one descriptor for each process.
     "guides": Scene(both("hold await lease close unlink break"), 3, 5, descriptors_max=1),
+    # A lease becomes a lock file, a plain lease or a small file, and another host reads it.
+    "lock-files": Scene({"p0": "noted truncate long chmod renew flock close rename", "p1": "open"}, 3, 5,
+                        descriptors_max=1, names=WITH_LOCK_FILE),
+    # A file is saved by rename, also onto a name that is locked or has contents.
+    "saves": Scene({"p0": "temporary hold rename", "p1": "store hold"}, 3, 5, descriptors_max=1),
+    # The words renew, keep and release are written to free names, locks, files and former leases.
+    "words": Scene({"p0": "open hold store lease unlink renew keep release close", "p1": "hold"}, 3, 6,
+                   descriptors_max=1, names=("a",)),
     # Shared locks, with upgrades and downgrades.
     "shared": Scene(both(SHARED + " break"), 4, 5, descriptors_max=1, names=("a",)),
     "shared-fcntl": Scene({"p0": "open pinned close setlk setlk_shared unsetlk break", "p1": "hold close"}, 3, 5,
@@ -105,7 +128,7 @@ def possible_moves(scene: Scene, descriptors: Mapping[str, list[str]], new: str)
             if "{fd}" in text:
                 choices = [{"fd": label} for label in labels]
             else:
-                choices = [{"name": name, "other": other} for name, other in itertools.permutations(NAMES)
+                choices = [{"name": name, "other": other} for name, other in itertools.permutations(scene.pair)
                            if name in scene.names]
             for choice in choices:
                 parts = (part.split() for part in text.format(new=new, **choice).split(";"))
