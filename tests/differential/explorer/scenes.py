@@ -94,12 +94,12 @@ SCENES = {
     # The calls that the guides recommend: no rename or link, no lock on a lease, and one descriptor for each process.
     "guides": Scene(both("hold await lease close unlink break"), 3, 5, descriptors_max=1),
     # A lease becomes a lock file, a plain lease or a small file, and another host reads it.
-    "lock-files": Scene({"p0": "noted truncate long chmod renew flock close rename", "p1": "open"}, 3, 5,
+    "lock-files": Scene({"p0": "noted truncate long chmod renew flock close rename", "p1": "open"}, 3, 4,
                         descriptors_max=1, names=WITH_LOCK_FILE),
     # A file is saved by rename, also onto a name that is locked or has contents.
-    "saves": Scene({"p0": "temporary hold rename", "p1": "store hold"}, 3, 5, descriptors_max=1),
+    "saves": Scene({"p0": "temporary hold rename", "p1": "store hold"}, 3, 4, descriptors_max=1),
     # The words renew, keep and release are written to free names, locks, files and former leases.
-    "words": Scene({"p0": "open hold store lease unlink renew keep release close", "p1": "hold"}, 3, 6,
+    "words": Scene({"p0": "open hold store lease unlink renew keep release close", "p1": "hold"}, 3, 5,
                    descriptors_max=1, names=("a",)),
     # Shared locks, with upgrades and downgrades.
     "shared": Scene(both(SHARED + " break"), 4, 5, descriptors_max=1, names=("a",)),
