@@ -38,6 +38,15 @@ def seek_to_the_end_appends(a, b):
         expect_file(b, lock.__name__, b"0\n1\n2\n")
 
 
+def descriptor_of_a_free_name_sees_a_later_file(a, b):
+    seeker, watcher = a.open("seek", CREATE), a.open("stat", CREATE)
+    for name in "seek", "stat":
+        b.write(name, b"first\n")
+    equal((os.lseek(seeker, 0, os.SEEK_END), os.fstat(watcher).st_size), (6, 6), "the end and the size")
+    os.write(seeker, b"second\n")
+    expect_file(b, "seek", b"first\nsecond\n")
+
+
 def counter_starts_without_a_file(a, b):
     shell(a, b, 'for d in $A $B $A; do (flock 9; n=$(cat $d/n); echo $((n + 1)) >$d/n) 9>>$d/n; done')
     expect_file(b, "n", b"3\n")
@@ -185,7 +194,8 @@ def lost_lock_is_not_reported_as_busy(a, b):
 
 def main(t):
     run_checks((mount_pair(start_cluster(t)), (
-        locked_file_reads_as_its_contents, seek_to_the_end_appends, counter_starts_without_a_file,
+        locked_file_reads_as_its_contents, seek_to_the_end_appends,
+        descriptor_of_a_free_name_sees_a_later_file, counter_starts_without_a_file,
         sed_edits_a_locked_queue, empty_lock_reads_as_empty_only_for_its_holder,
         other_process_on_the_host_reads_the_report, read_only_holder_without_a_file_reads_its_token,
         holder_through_a_removed_file_reads_no_report, report_of_a_reader_does_not_move_the_end,
