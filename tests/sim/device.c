@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/uio.h>
 #include <unistd.h>
 #include <uthash.h>
@@ -339,8 +340,33 @@ static int interrupt_answered(struct kernel_call *c, int error)
 static bool tells_of_inode(const struct kernel_call *c)
 {
     uint32_t opcode = c->message.head.opcode;
-    return c->answer.error == 0 && (opcode == FUSE_LOOKUP || opcode == FUSE_CREATE ||
-                                    opcode == FUSE_MKDIR || opcode == FUSE_LINK);
+    return c->answer.error == 0 &&
+           (opcode == FUSE_LOOKUP || opcode == FUSE_CREATE || opcode == FUSE_MKDIR ||
+            opcode == FUSE_LINK || opcode == FUSE_SYMLINK);
+}
+
+void kernel_note_cause(struct kernel *k, uint64_t unique, int error)
+{
+    struct kernel_call *c = find_read(k, unique);
+    if (c != NULL)
+        c->cause = error;
+}
+
+/* A non-blocking flock(2) reports every failure as a busy lock, except for a lost lock on a default
+ * mount.  Its caller then receives the real cause, so that a refusal still needs a conflicting lock,
+ * and a timeout an outage. */
+static void take_cause_of_try(struct kernel_call *c)
+{
+    const struct kernel *k = c->kernel;
+    int error = c->answer.error;
+    if (c->message.head.opcode != FUSE_SETLK ||
+        (c->message.number & (LOCK_NB | LOCK_UN)) != LOCK_NB)
+        return;
+    if (error != 0 && error != EAGAIN && error != EINTR && (error != ESTALE || k->has_files))
+        world_fail(k->site->world, "a non-blocking flock fails with %s, and not with EAGAIN",
+                   strerrorname_np(error));
+    if (error == EAGAIN) /* Without a cause, a new daemon has withheld its predecessor's grant. */
+        c->answer.error = c->cause != 0 ? c->cause : ETIMEDOUT;
 }
 
 static ssize_t device_write(struct kernel *k, const void *data, size_t size)
@@ -369,6 +395,7 @@ static ssize_t device_write(struct kernel *k, const void *data, size_t size)
         c->answer.data = rest > 0 ? xmemdup(body + sizeof c->answer, rest) : NULL;
     }
     c->answer.error = -head.error;
+    take_cause_of_try(c);
     c->answer.was_immediate = c->read_ns == clock_boot_ns(&k->site->clock.clock);
     if (c->answer.error == 0 && c->message.head.opcode == FUSE_CREATE &&
         !S_ISREG(c->answer.entry.attr.st_mode))

@@ -447,6 +447,38 @@ bool world_file_had_text(const struct world *w,
     return matched != 0 ? matched >= newest : newest == 0 && text.size == 0;
 }
 
+/* Return true if the path still had this version after the command at the index, or had it later. */
+static bool is_since(const struct place *p, const struct version *v, uint64_t index)
+{
+    return v == &p->versions[p->n - 1] || v[1].index > index;
+}
+
+bool world_file_was_stored(const struct world *w,
+                           uint64_t id,
+                           struct bytes text,
+                           uint64_t since_index)
+{
+    for (const struct place *p = w->files->places; p < w->files->places + w->files->n_places; p++) {
+        for (const struct version *v = p->versions; v < p->versions + p->n; v++) {
+            if (v->id == id && !v->is_bound && is_since(p, v, since_index) &&
+                says(v, check_hash(text)))
+                return true;
+        }
+    }
+    return false;
+}
+
+bool world_file_always_had_contents(const struct world *w, uint64_t id, uint64_t since_index)
+{
+    for (const struct place *p = w->files->places; p < w->files->places + w->files->n_places; p++) {
+        for (const struct version *v = p->versions; v < p->versions + p->n; v++) {
+            if (v->id == id && is_since(p, v, since_index) && (v->is_bound || v->size == 0))
+                return false;
+        }
+    }
+    return world_has_file_number(w, id);
+}
+
 void world_was_missing(struct world *w, const char *path, uint64_t since_index)
 {
     if (!stood(w, path, since_index, is_free, 0))

@@ -15,13 +15,15 @@
 #include <fuse_lowlevel.h>
 #include <linux/fuse.h>
 
-#define CALL_NAME_BYTES 32u
-#define CALL_TEXT_BYTES 64u
-#define THREAD_BIT      (UINT32_C(1) << 24) /* Added to a process ID: its second thread. */
+#define CALL_NAME_BYTES   32u
+#define CALL_TEXT_BYTES   64u
+#define LONG_TEXT_BYTES   300u /* Too long for the note of a lease. */
+#define LONG_TEXT_PADDING '.'
+#define THREAD_BIT        (UINT32_C(1) << 24) /* Added to a process ID: its second thread. */
 
 /* The result of a call. */
 struct answer {
-    int error; /* Positive errno. */
+    int error; /* Positive errno.  For a non-blocking flock(2), it is the cause of the failure. */
     struct fuse_entry_param entry;
     struct fuse_file_info fi;
     struct flock lock;
@@ -71,6 +73,7 @@ struct kernel_call {
     bool interrupt_unread;     /* The daemon has not read the INTERRUPT yet. */
     bool abandoned;            /* The caller gets no result. */
     struct answer answer;
+    int cause; /* The result of a non-blocking flock(2), before the mount reports it as busy. */
     /* Called when the daemon replies with success; may be NULL. */
     void (*check)(void *arg, const struct answer *a);
     /* Called when the call returns; NULL if no caller waits. */
@@ -93,7 +96,8 @@ struct kernel {
     struct kernel_inode *inodes;     /* uthash of inodes that still need a FORGET. */
     struct task_table *tasks;        /* NULL without the option --jobs. */
     uint64_t last_unique;
-    bool is_down; /* The daemon was killed, and no other one has taken its place yet. */
+    bool has_files; /* The mount has the option `files`. */
+    bool is_down;   /* The daemon was killed, and no other one has taken its place yet. */
     void (*on_readable)(void *arg);              /* There is a message for the daemon. */
     void (*on_lock)(void *arg);                  /* A process is about to be given a lock. */
     bool (*is_alive)(void *arg, uint32_t pid);   /* A process. */
@@ -116,6 +120,8 @@ void kernel_interrupt(struct kernel_call *c);
 void kernel_kill(struct kernel_call *c);
 /* Make the delayed calls up to `unique` visible to the daemon. */
 void kernel_hurry(struct kernel *k, uint64_t unique);
+/* Record the result that the daemon would log for a request whose reply it translates. */
+void kernel_note_cause(struct kernel *k, uint64_t unique, int error);
 /* Abort the mount. No further results are delivered. */
 void kernel_abort(struct kernel *k);
 /* Return the kernel's lookup count of an inode. */
@@ -152,6 +158,13 @@ void call_write(struct kernel_call *c,
                 const char *text,
                 off_t off,
                 const struct fuse_file_info *fi);
+/* Write a line of LONG_TEXT_BYTES that begins with `text`. */
+void call_write_long(struct kernel_call *c,
+                     fuse_ino_t ino,
+                     const char *text,
+                     off_t off,
+                     const struct fuse_file_info *fi);
+void call_symlink(struct kernel_call *c, fuse_ino_t parent, const char *name, const char *target);
 void call_unlink(struct kernel_call *c, fuse_ino_t parent, const char *name);
 void call_rmdir(struct kernel_call *c, fuse_ino_t parent, const char *name);
 void call_mkdir(struct kernel_call *c, fuse_ino_t parent, const char *name, mode_t mode);
@@ -177,6 +190,8 @@ void call_getlk(struct kernel_call *c,
                 const struct fuse_file_info *fi,
                 const struct flock *lock);
 
+/* Copy the `m->size` bytes that a WRITE carries. */
+void message_copy_text(const struct message *m, char *out);
 /* Dispatch a message to its file system operation. */
 void message_process(const struct fuse_lowlevel_ops *ops, fuse_req_t r, struct message *m);
 

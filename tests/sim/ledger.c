@@ -575,6 +575,11 @@ static void tell_mounts(struct world *w,
             mount_on_effect(m, w->ledger->index, e,
                             m != sender && (is_named || e->code == LOCK_BROKEN));
     }
+    for (unsigned i = 0; i < w->n_clients && c->op == LOCK_OP_WRITE; i++) {
+        struct mount *m = w->clients[i].mount;
+        if (m != NULL && m != sender && effects->result.code == LOCK_OK)
+            mount_on_file_changed(m, effects->result.token);
+    }
     if (sender != NULL)
         mount_on_command(sender, t, w->ledger->index, c, effects);
 }

@@ -89,9 +89,10 @@ static int answer(fuse_req_t r, int error, const struct answer *a)
 int fs_reply_err(fuse_req_t r, int error)
 {
     struct reply_redirect redirect = request_id_take_redirect(r);
-    if (redirect.reply != NULL)
-        return redirect.reply(r, error, redirect.arg);
-    return answer(r, error, &(struct answer){0});
+    if (redirect.reply == NULL)
+        return answer(r, error, &(struct answer){0});
+    kernel_note_cause(r->kernel, r->unique, error);
+    return redirect.reply(r, error, redirect.arg);
 }
 
 void fuse_reply_none(fuse_req_t r)

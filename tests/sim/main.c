@@ -204,6 +204,11 @@ static void mounts_add(struct mount_counts *t, const struct mount_counts *m)
     t->directories += m->directories;
     t->wait_grants += m->wait_grants;
     t->wait_refusals += m->wait_refusals;
+    t->lock_files += m->lock_files;
+    t->extended += m->extended;
+    t->read_back += m->read_back;
+    t->saved += m->saved;
+    t->created += m->created;
     t->jobs += m->jobs;
     t->stopped_jobs += m->stopped_jobs;
     t->killed_members += m->killed_members;
@@ -356,6 +361,11 @@ static void totals_print(const struct totals *t)
            "%llu directories renamed or removed\n",
            (unsigned long long)t->mounts.threads, (unsigned long long)t->mounts.fenced,
            (unsigned long long)t->mounts.confirmed, (unsigned long long)t->mounts.directories);
+    printf("their files: %llu lock files, %llu automatic renewals relied on, %llu texts read back, "
+           "%llu leases saved as files, %llu names created by a close\n",
+           (unsigned long long)t->mounts.lock_files, (unsigned long long)t->mounts.extended,
+           (unsigned long long)t->mounts.read_back, (unsigned long long)t->mounts.saved,
+           (unsigned long long)t->mounts.created);
     printf("their wait directories: %llu grants, %llu EAGAIN\n",
            (unsigned long long)t->mounts.wait_grants, (unsigned long long)t->mounts.wait_refusals);
     printf("their jobs: %llu started, %llu stopped, %llu members killed\n",

@@ -119,6 +119,26 @@ void call_write(struct kernel_call *c,
     kernel_send(c);
 }
 
+void call_write_long(struct kernel_call *c,
+                     fuse_ino_t ino,
+                     const char *text,
+                     off_t off,
+                     const struct fuse_file_info *fi)
+{
+    struct message *m = by_file(c, FUSE_WRITE, ino, fi);
+    m->size = LONG_TEXT_BYTES;
+    m->off = off;
+    assert(strlen(text) < CALL_TEXT_BYTES);
+    memcpy(m->text, text, strlen(text));
+    kernel_send(c);
+}
+
+void call_symlink(struct kernel_call *c, fuse_ino_t parent, const char *name, const char *target)
+{
+    set_name(&c->message, 1, target);
+    by_name(c, FUSE_SYMLINK, parent, name);
+}
+
 void call_unlink(struct kernel_call *c, fuse_ino_t parent, const char *name)
 {
     by_name(c, FUSE_UNLINK, parent, name);
@@ -192,6 +212,16 @@ void call_getlk(struct kernel_call *c,
 
 /* ---- To the mount ---- */
 
+/* A message holds only the start of a long text, so that all messages stay small. */
+void message_copy_text(const struct message *m, char *out)
+{
+    size_t n = strlen(m->text);
+    memset(out, LONG_TEXT_PADDING, m->size);
+    memcpy(out, m->text, n);
+    if (m->size > n)
+        out[m->size - 1] = '\n';
+}
+
 static void process_by_name(const struct fuse_lowlevel_ops *ops, fuse_req_t r, struct message *m)
 {
     const char *name = m->names[0];
@@ -208,6 +238,9 @@ static void process_by_name(const struct fuse_lowlevel_ops *ops, fuse_req_t r, s
         break;
     case FUSE_MKDIR:
         ops->mkdir(r, parent, name, (mode_t)m->number);
+        break;
+    case FUSE_SYMLINK:
+        ops->symlink(r, m->names[1], parent, name);
         break;
     case FUSE_LINK:
         ops->link(r, m->other, parent, name);
@@ -227,6 +260,7 @@ void message_process(const struct fuse_lowlevel_ops *ops, fuse_req_t r, struct m
 {
     struct fuse_file_info *fi = m->has_fi ? &m->fi : NULL;
     uint64_t ino = m->head.nodeid;
+    char text[LONG_TEXT_BYTES];
     switch (m->head.opcode) {
     case FUSE_INIT:
         (void)fs_reply_err(r, 0);
@@ -250,7 +284,8 @@ void message_process(const struct fuse_lowlevel_ops *ops, fuse_req_t r, struct m
         ops->read(r, ino, m->size, m->off, fi);
         break;
     case FUSE_WRITE:
-        ops->write(r, ino, m->text, m->size, m->off, fi);
+        message_copy_text(m, text);
+        ops->write(r, ino, text, m->size, m->off, fi);
         break;
     case FUSE_SETATTR:
         ops->setattr(r, ino, &m->attr, m->number, fi);

@@ -12,6 +12,8 @@ void outage_set_running(struct world *w, unsigned client, bool is_running);
 void outage_forget(struct world *w, unsigned client);
 /* Return true if faults explain the expiry of a TTL that the client renews after each third. */
 bool outage_may_expire(const struct world *w, unsigned client, uint64_t ttl_ms);
+/* Return how much longer such a TTL must last, if it has not yet expired. */
+uint64_t outage_renewed_for_ns(const struct world *w, unsigned client, uint64_t ttl_ms);
 /* Return the longest time for which faults can have delayed a request that is still pending. */
 uint64_t outage_delay_ms(const struct world *w, unsigned client);
 /* Return true if a result of outage_delay_ms() exceeds that of a healthy cluster. */

@@ -13,10 +13,10 @@
 
 const char *world_path(unsigned path)
 {
-    /* mkdir(2) of a name that ends in ".lck" acquires a lease. */
+    /* A lease whose name ends in ".lck" is a lock file, and the other names are ordinary. */
     static const char *const paths[ALL_PATHS] = {
-        "job0.lck", "job1.lck", "job2.lck", "job3.lck", "job4.lck", LOCK_COMPONENT_RESERVED,
-        "d0/a.lck", "d0/b.lck", "d1/a.lck", "d1/b.lck"};
+        "job0.lck", "job1.lck", "job2.lck", "job3.txt", "job4.txt", LOCK_COMPONENT_RESERVED,
+        "d0/a.lck", "d0/b.txt", "d1/a.lck", "d1/b.txt"};
     return paths[path];
 }
 
@@ -24,6 +24,11 @@ const char *world_name(unsigned path)
 {
     const char *slash = strchr(world_path(path), '/');
     return slash != NULL ? slash + 1 : world_path(path);
+}
+
+bool world_is_lock_name(unsigned path)
+{
+    return strstr(world_path(path), ".lck") != NULL;
 }
 
 const char *world_directory(unsigned number)

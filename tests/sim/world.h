@@ -28,6 +28,8 @@ struct world;
 const char *world_path(unsigned path);
 const char *world_name(unsigned path);
 const char *world_directory(unsigned number);
+/* Return true if a lease at this path is a lock file, and mkdir(2) and symlink(2) acquire one. */
+bool world_is_lock_name(unsigned path);
 
 /* A function to be called at a later instant. */
 struct call {
@@ -78,6 +80,13 @@ bool world_file_had_text(const struct world *w,
                          uint64_t id,
                          struct bytes text,
                          uint64_t since_index);
+/* Return true if the file had this text, and belonged to no lease, at some time since the index. */
+bool world_file_was_stored(const struct world *w,
+                           uint64_t id,
+                           struct bytes text,
+                           uint64_t since_index);
+/* Return true if the file exists, and has been neither empty nor a lease's since the index. */
+bool world_file_always_had_contents(const struct world *w, uint64_t id, uint64_t since_index);
 /* The id of the file that has this name now; 0 if there is none. */
 uint64_t world_file_at(const struct world *w, const char *path);
 /* Return the ID of the file that has had this name since the log index, without being a lease's;

@@ -72,7 +72,7 @@ void sim_jobs_new(struct mount *m)
     /* A call must often time out before its lease expires. */
     m->options.ttl_ms = world_lasting(w, 500, 1500);
     m->options.timeout_ms = world_lasting(w, 200, 1000);
-    m->options.files = m->options.persist = false;
+    m->kernel.has_files = m->options.files = m->options.persist = false;
     m->options.keep = world_chance(w, 300);
     m->options.lost_only_renewed = world_chance(w, 300);
     /* Only the runs with stretched times are long enough for the real values. */

@@ -24,6 +24,7 @@ enum job_lock_kind { JOB_FLOCK, JOB_FCNTL, JOB_LEASE, JOB_KEPT_LEASE, JOB_LOCK_K
 struct sim_lock {
     enum job_lock_kind kind;
     bool has_helper;
+    bool is_lock_file; /* A lease named *.lck, which gets no command. */
     char name[CALL_NAME_BYTES], new_name[CALL_NAME_BYTES];
     uint32_t pid; /* The process that requests it. */
 
@@ -31,6 +32,7 @@ struct sim_lock {
     bool is_held;      /* It is granted, and the job has not released or abandoned it. */
     bool is_changed;   /* The holder has begun to rename or lock the lease. */
     bool is_in_doubt;  /* That call has not succeeded. */
+    bool is_pinned;    /* `renew` or `keep` has succeeded, so a rename leaves it a lease. */
     bool is_renewed;   /* The mount renews the lease. */
     uint64_t asked_ns; /* The mount's clock at the lease's request or last successful renewal. */
 

@@ -41,10 +41,11 @@ static struct sim_lock *current_lock(const struct task *t)
     return &t->job->locks[t->fd];
 }
 
-static void make_unique_name(const struct sim_job *j, char name[CALL_NAME_BYTES])
+static void
+make_unique_name(const struct sim_job *j, const struct sim_lock *l, char name[CALL_NAME_BYTES])
 {
-    (void)snprintf(name, CALL_NAME_BYTES, "m%u-%u", j->mount->site.number,
-                   j->mount->jobs->n_names++);
+    (void)snprintf(name, CALL_NAME_BYTES, "m%u-%u%s", j->mount->site.number,
+                   j->mount->jobs->n_names++, l->is_lock_file ? ".lck" : "");
 }
 
 static void ignore_result(struct task *t, const struct answer *a)
@@ -175,6 +176,7 @@ void program_on_exit(struct task *t)
 static void on_keep_written(struct task *t, const struct answer *a)
 {
     current_lock(t)->is_renewed |= a->error == 0;
+    current_lock(t)->is_pinned |= a->error == 0;
     if (chance(t->job, 300))
         task_close(t, acquire_next);
     else
@@ -258,17 +260,18 @@ void program_start(struct sim_job *j)
         l->kind =
             (enum job_lock_kind)world_below(w, contended_name != NULL ? JOB_LEASE : JOB_LOCK_KINDS);
         l->has_helper = (l->kind == JOB_FLOCK || l->kind == JOB_LEASE) && chance(j, 300);
-        l->is_renewed = j->mount->options.keep;
+        l->is_lock_file = l->kind == JOB_LEASE && chance(j, 400);
+        l->is_renewed = j->mount->options.keep || l->is_lock_file;
         if (contended_name != NULL)
             (void)snprintf(l->name, sizeof l->name, "%s", contended_name);
         else
-            make_unique_name(j, l->name);
+            make_unique_name(j, l, l->name);
     }
     j->manager = task_fork(tasks, NULL, false);
     j->manager->job = j;
     j->holder = task_fork(tasks, j->manager, false);
-    /* With `autorenew`, a manager in the holder's session would inherit its leases. */
-    if (j->mount->options.keep || chance(j, 300))
+    /* A manager in the holder's session would inherit the leases that the mount renews. */
+    if (j->locks[0].is_renewed || j->locks[1].is_renewed || chance(j, 300))
         j->holder->ids = (struct process_job){j->holder->pid, j->holder->pid};
     j->early_child = task_fork(tasks, j->holder, false);
     acquire(j, 0);
@@ -278,8 +281,10 @@ void program_start(struct sim_job *j)
 
 static void on_renewed(struct task *t, const struct answer *a)
 {
-    if (a->error == 0)
-        current_lock(t)->asked_ns = a->sent_ns;
+    if (a->error != 0)
+        return;
+    current_lock(t)->asked_ns = a->sent_ns;
+    current_lock(t)->is_pinned = true;
 }
 
 static void on_lease_changed(struct task *t, const struct answer *a)
@@ -302,12 +307,14 @@ static struct kernel_call *begin_lease_change(struct task *t, const char *what)
 
 static void on_rename_target_looked_up(struct task *t, const struct answer *a)
 {
-    const struct sim_lock *l = current_lock(t);
-    if (a->error == ENOENT)
-        call_rename(begin_lease_change(t, "rename"), FUSE_ROOT_ID, l->name, FUSE_ROOT_ID,
-                    l->new_name);
-    else
+    struct sim_lock *l = current_lock(t);
+    if (a->error != ENOENT) {
         task_forget(t);
+        return;
+    }
+    /* Any other lease becomes a file under its new name, so the job gives it up. */
+    l->is_held &= l->is_pinned || l->is_lock_file;
+    call_rename(begin_lease_change(t, "rename"), FUSE_ROOT_ID, l->name, FUSE_ROOT_ID, l->new_name);
 }
 
 /* Return true if a lookup has found the job's lease, and not a later file with the same name. */
@@ -318,7 +325,7 @@ static bool has_found_own_lease(const struct task *t, const struct answer *a)
 
 static void on_rename_source_looked_up(struct task *t, const struct answer *a)
 {
-    make_unique_name(t->job, current_lock(t)->new_name);
+    make_unique_name(t->job, current_lock(t), current_lock(t)->new_name);
     if (has_found_own_lease(t, a))
         task_look_up(t, current_lock(t)->new_name, on_rename_target_looked_up);
     else
@@ -347,7 +354,7 @@ static void use_lease(struct task *t)
         task_look_up(t, l->name, on_unlink_looked_up);
     else if (f->fi.fh != 0 && chance(t->job, 80))
         call_flock(begin_lease_change(t, "flock the lease"), f->ino, &f->fi, LOCK_EX | LOCK_NB);
-    else if (f->fi.fh != 0 && chance(t->job, 100))
+    else if (f->fi.fh != 0 && !l->is_lock_file && chance(t->job, 100))
         write_command(t, "renew", on_renewed);
 }
 

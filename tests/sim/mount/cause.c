@@ -172,6 +172,12 @@ static bool is_directory(const struct refusal *r, const struct fact *f)
            f->kind == LOCK_KIND_DIRECTORY;
 }
 
+static bool is_symlink(const struct refusal *r, const struct fact *f)
+{
+    (void)r;
+    return f->kind == LOCK_KIND_SYMLINK;
+}
+
 /* Return true if a later state does not have the object under this name. */
 static bool has_left(const struct refusal *r, const struct fact *f)
 {
@@ -391,7 +397,10 @@ static bool explains_lookup(const struct refusal *r, int error)
 static bool explains_creation(const struct refusal *r, int error)
 {
     const struct message *m = r->request;
-    return error == EEXIST && (m->head.opcode == FUSE_MKDIR || (m->fi.flags & O_EXCL) != 0) &&
+    /* Only the kernel can follow a symbolic link, and this error makes it resolve the path again. */
+    if (error == ESTALE && m->head.opcode == FUSE_CREATE && (m->fi.flags & O_EXCL) == 0)
+        return had(r, r->object, FACT_LEASE, is_symlink);
+    return error == EEXIST && (m->head.opcode != FUSE_CREATE || (m->fi.flags & O_EXCL) != 0) &&
            was_taken(r, r->object);
 }
 
@@ -516,6 +525,7 @@ static bool explains_operation(const struct refusal *r, int error)
         return explains_lookup(r, error);
     case FUSE_CREATE:
     case FUSE_MKDIR:
+    case FUSE_SYMLINK:
         return explains_creation(r, error);
     case FUSE_SETLK:
     case FUSE_SETLKW:
@@ -623,6 +633,13 @@ static void trace_facts(const struct refusal *r)
                             f->follows ? ", follows" : "");
         }
     }
+}
+
+bool process_name_was_taken(const struct process *p, const struct file *f)
+{
+    struct referent name = process_referent(p, f->ino);
+    struct call_record since_open = {.since_state = name.since_state};
+    return was_taken(&(struct refusal){p, &since_open, .world = p->mount->site.world}, name);
 }
 
 bool process_explains(const struct process *p, const struct call_record *call, int error)

@@ -5,6 +5,7 @@
 #include "fs/control/control.h"
 #include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
+#include "fs/ops/try_flock.h"
 #include "fs/recovery/inflight.h"
 #include "fs/recovery/restore.h"
 #include "fs/wait/wait.h"
@@ -249,6 +250,7 @@ static void begin(struct mount *m, struct records *records)
     fs_init(&m->daemon->fs, &m->site.loop, &m->options, "", "/locks", host, records,
             m->daemon->journal);
     m->kernel.ops = fs_ops;
+    try_flock_install(&m->daemon->fs, &m->kernel.ops);
     wait_install(&m->daemon->fs, &m->kernel.ops);
     m->kernel.inflight = inflight_new(&m->daemon->fs, DEVICE_FD);
     m->site.on_turn = on_turn;

@@ -243,12 +243,35 @@ static struct bytes last_name(struct bytes path)
     return bytes_of((const char *)path.data + skipped, path.size - skipped);
 }
 
-static struct change_key key_of_write(const struct lock_command *c)
+static bool has_line(struct bytes text, const struct change_key *key, char end)
+{
+    char line[CALL_TEXT_BYTES];
+    size_t n = strlen(key->text);
+    memcpy(line, key->text, n);
+    line[n - 1] = end; /* It replaces the separator at the end of the key. */
+    return text.size > 0 && memmem(text.data, text.size, line, n) != NULL;
+}
+
+/* Return the key of the pending write whose line is part of `text`, or none.  The mount stores the
+ * whole text of a lease, which includes earlier writes that have been counted. */
+static struct change_key key_of_part(const struct mount *m, struct bytes text)
+{
+    const struct change *c;
+    LIST_FOREACH(c, &m->changes, link) {
+        if (c->key.kind == CHANGE_WRITE && c->acted_index == 0 &&
+            (has_line(text, &c->key, '\n') || has_line(text, &c->key, LONG_TEXT_PADDING)))
+            return c->key;
+    }
+    return (struct change_key){CHANGE_NONE};
+}
+
+static struct change_key key_of_write(const struct mount *m, const struct lock_command *c)
 {
     const struct bytes none = bytes_str("");
-    /* A chmod that turns a lease into a file carries the text of writes that have been counted. */
-    if ((c->flags & LOCK_F_LEAVE) != 0 && (c->flags & LOCK_F_CUT) != 0)
-        return key_of(CHANGE_NONE, none, none);
+    bool has_lease_text = (c->flags & LOCK_F_CUT) != 0 && ((c->flags & LOCK_F_LEAVE) != 0 ||
+                                                           (c->note.size > 0 && !m->options.files));
+    if (has_lease_text || c->note.size == LONG_TEXT_BYTES)
+        return key_of_part(m, c->note);
     if (c->note.size > 0)
         return key_of(CHANGE_WRITE, c->note, none);
     if ((c->flags & LOCK_F_CREATE) != 0)
@@ -259,13 +282,13 @@ static struct change_key key_of_write(const struct lock_command *c)
     return key_of((c->flags & LOCK_F_CUT) != 0 ? CHANGE_TRUNCATE : CHANGE_NONE, none, none);
 }
 
-static struct change_key key_of_command(const struct lock_command *c)
+static struct change_key key_of_command(const struct mount *m, const struct lock_command *c)
 {
     const struct bytes none = bytes_str("");
     switch (c->op) {
     case LOCK_OP_NOTE:
     case LOCK_OP_WRITE:
-        return key_of_write(c);
+        return key_of_write(m, c);
     case LOCK_OP_REMOVE:
         return key_of(CHANGE_REMOVE, last_name(c->paths[0]), none);
     case LOCK_OP_RENAME:
@@ -325,6 +348,16 @@ static void check_removes_no_locked_file(struct mount *m,
     }
 }
 
+/* Locking a name leaves no file, so a default mount creates an empty one only for a close. */
+static void check_file_is_due(struct mount *m)
+{
+    if (m->n_due_files == 0)
+        world_fail(m->site.world, "mount %u creates a file for a name that was only locked",
+                   m->site.number);
+    else
+        m->n_due_files--;
+}
+
 void mount_on_command(struct mount *m,
                       const struct lock_table *t,
                       uint64_t index,
@@ -332,7 +365,7 @@ void mount_on_command(struct mount *m,
                       const struct lock_effects *effects)
 {
     m->incidents.n_breaks += effects->result.code == LOCK_BROKEN;
-    struct change_key key = key_of_command(c);
+    struct change_key key = key_of_command(m, c);
     for (struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
         if (c->token != 0 && (c->op == LOCK_OP_RENAME || c->op == LOCK_OP_NOTE) &&
             p->change != NULL && is_waiting_for(p->change, &key))
@@ -340,6 +373,8 @@ void mount_on_command(struct mount *m,
     }
     if (effects->result.code != LOCK_OK || effects->result.repeated)
         return;
+    if (c->op == LOCK_OP_WRITE && (c->flags & LOCK_F_CREATE) != 0 && !m->options.files)
+        check_file_is_due(m);
     struct change *change, *chosen = NULL;
     unsigned n_candidates = 0;
     if (key.kind == CHANGE_NONE)
@@ -373,6 +408,8 @@ void mount_on_effect(struct mount *m, uint64_t index, const struct lock_effect *
 {
     bool is_break = is_foreign && e->type == LOCK_EFFECT_ENDED;
     m->incidents.n_breaks += is_break;
+    if (!is_foreign && e->type == LOCK_EFFECT_ENDED && e->code == LOCK_RELEASED)
+        mount_check_release(m, e->token);
     for (struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
         if (p->pid != e->pid && !(p->may_inherit && is_break))
             continue;
@@ -380,6 +417,8 @@ void mount_on_effect(struct mount *m, uint64_t index, const struct lock_effect *
             p->broken_ns = world_now_ns(m->site.world);
         if (e->type == LOCK_EFFECT_ENDED && e->token > p->first_token && p->call.pending != NULL)
             p->call.has_seen_end = true;
+        if (!is_foreign && e->type == LOCK_EFFECT_RENEWED)
+            process_check_renewal(p, e->token);
         if (is_foreign && e->type == LOCK_EFFECT_RENEWED)
             p->ttl_ms = p->asked_ttl_ms = p->lease_until_ns = 0;
         if (e->type == LOCK_EFFECT_GRANTED && e->deadline_ns == 0)

@@ -30,6 +30,7 @@ static void on_written(struct process *p, const struct answer *a)
                      (unsigned long long)p->rival);
     process_expects(p, "write", a->error, change_errors);
     p->mount->counts.written += a->error == 0;
+    process_wrote_text(p, a);
 }
 
 void process_write(struct process *p)
@@ -39,7 +40,7 @@ void process_write(struct process *p)
     enum fence fence = process_fence(p, f);
     (void)snprintf(p->text, sizeof p->text, "%u.%u wrote %llu\n", m->site.number, p->slot,
                    (unsigned long long)++m->n_texts);
-    off_t off = process_chance(p, 800) ? 0 : (off_t)world_below(m->site.world, 60);
+    off_t off = process_chance(p, 800) ? 0 : (off_t)world_below(m->site.world, WRITE_OFFSETS);
     struct kernel_call *c = process_call(p, "write", on_written);
     process_changes(p, CHANGE_WRITE, p->text, NULL, true);
     process_set_fence(p, fence);
@@ -48,21 +49,49 @@ void process_write(struct process *p)
     call_write(c, f->ino, p->text, off, &f->fi);
 }
 
-/* The text must have been the file's at some time during the call. */
+/* A long write turns a plain lease into a file, unless a command has pinned the lease. */
+static void on_long_written(struct process *p, const struct answer *a)
+{
+    static const int too_long[] = {EFBIG, EISDIR, 0};
+    bool may_be_note = process_may_be_pinned(p) || p->lease_text.file_id == 0 ||
+                       mount_now_ns(p->mount) >= p->lease_until_ns || p->broken_ns != 0;
+    process_expects(p, "a long write", a->error, may_be_note ? too_long : change_errors);
+    if (a->error == 0 && p->is_pinned && mount_now_ns(p->mount) < p->lease_until_ns &&
+        p->broken_ns == 0)
+        process_fail(p, "a long write to a pinned lease succeeds");
+    process_wrote_text(p, a);
+    p->is_moving = false;
+    if (a->error == 0 && !p->is_lock_file && p->lease_text.may_be_stored) {
+        process_close_all(p); /* A lease whose text is already stored does not become a file. */
+    } else if (a->error == 0 && !p->is_lock_file) {
+        process_check_saved(p, "a long write");
+        p->has_lease = false;
+    } else if (a->error != EFBIG && (a->error != 0 || process_may_be_pinned(p))) {
+        p->has_lease = false;
+        process_close_all(p);
+    }
+}
+
+void process_write_long(struct process *p)
+{
+    struct mount *m = p->mount;
+    struct file *f = &p->files[0];
+    enum fence fence = process_fence(p, f);
+    (void)snprintf(p->text, sizeof p->text, "%u.%u wrote %llu", m->site.number, p->slot,
+                   (unsigned long long)++m->n_texts);
+    off_t off = process_chance(p, 500) ? 0 : (off_t)world_below(m->site.world, WRITE_OFFSETS);
+    p->is_moving = !p->is_lock_file && !p->is_pinned;
+    struct kernel_call *c = process_call(p, "write a long text to", on_long_written);
+    process_changes(p, CHANGE_WRITE, p->text, NULL, true);
+    process_set_fence(p, fence);
+    call_write_long(c, f->ino, p->text, off, &f->fi);
+}
+
 static void on_read(struct process *p, const struct answer *a)
 {
-    struct world *w = p->mount->site.world;
-    struct bytes text = bytes_of(a->data, a->data != NULL ? a->size : 0);
-    bool is_report = text.size > 6 && memcmp(text.data, "owner=", 6) == 0;
     process_expects(p, "read", a->error, NULL);
-    if (a->error != 0 || is_report)
-        return;
-    if (p->rival != 0 && !world_file_had_text(w, p->rival, text, p->call.since_index))
-        process_fail(p, "it reads %zu bytes that are not the contents of file %llu", text.size,
-                     (unsigned long long)p->rival);
-    if (p->rival == 0 && process_file_id(p, &p->files[0]) == 0 &&
-        process_file_is_at(p, &p->files[0], p->path))
-        world_was_read(w, world_path(p->path), text, p->call.since_index);
+    if (a->error == 0)
+        process_check_read(p, p->rival, bytes_of(a->data, a->data != NULL ? a->size : 0));
 }
 
 void process_read(struct process *p)
@@ -167,6 +196,8 @@ static void on_looked_up(struct process *p, const struct answer *a)
         return;
     if (a->error == 0 && S_ISDIR(a->entry.attr.st_mode))
         process_rmdir(p, on_removed);
+    else if (a->error == 0 && S_ISLNK(a->entry.attr.st_mode))
+        process_unlink(p, on_removed);
     else if (a->error == ENOENT || what < 500)
         open_to_write(p);
     else if (what < 600)

@@ -1,4 +1,4 @@
-/* Leases that simulated processes acquire with mkdir(2), link(2) and rename(2).  Such a lease has
+/* Leases that simulated processes acquire with mkdir(2), symlink(2), link(2) and rename(2).  Such a lease has
  * no descriptor, so it is renewed by touch(1) and released by name.  On a `persist` mount, the same
  * calls create ordinary names. */
 #include "tests/sim/mount/process.h"
@@ -12,12 +12,13 @@
 
 static void on_made(struct process *p, const struct answer *a)
 {
-    process_expects(p, "mkdir", a->error, NULL);
+    process_expects(p, "mkdir or symlink", a->error, NULL);
     if (a->error != 0)
         return;
     p->made = a->entry.ino;
+    p->is_lock_file = !p->mount->options.files;
     if (!p->mount->options.persist)
-        process_leased(p, true);
+        process_leased(p, !p->is_symlink);
     else if (!p->killed)
         process_begin_file(p); /* Removes the directory. */
 }
@@ -39,6 +40,25 @@ static void on_looked_up_mkdir(struct process *p, const struct answer *a)
 void process_begin_mkdir(struct process *p)
 {
     process_look_up_to_change(p, p->path, on_looked_up_mkdir);
+}
+
+/* ---- symlink ----------------------------------------------------------------------------- */
+
+static void on_looked_up_symlink(struct process *p, const struct answer *a)
+{
+    if (a->error == 0)
+        process_forget(p, a->entry.ino);
+    if (a->error != ENOENT || p->killed)
+        return;
+    struct kernel_call *c = process_call(p, "symlink", on_made);
+    p->is_symlink = true;
+    process_asks_for_lease(p);
+    call_symlink(c, process_parent(p, p->path), world_name(p->path), "user@host");
+}
+
+void process_begin_symlink(struct process *p)
+{
+    process_look_up_to_change(p, p->path, on_looked_up_symlink);
 }
 
 /* ---- link -------------------------------------------------------------------------------- */
@@ -94,6 +114,7 @@ static void on_linked(struct process *p, const struct answer *a)
     process_expects(p, "link", a->error, NULL);
     if (a->error == 0)
         p->made = a->entry.ino;
+    p->is_lock_file = a->error == 0 && !p->mount->options.files;
     if (a->error == 0 && !p->mount->options.persist)
         process_leased(p, false);
     unlink_claim(p);
@@ -112,6 +133,8 @@ static void on_looked_up_link(struct process *p, const struct answer *a)
         process_changes(p, CHANGE_LINK, world_name(p->path), NULL, true);
     else
         process_asks_for_lease(p);
+    if (!p->mount->options.files)
+        process_may_make_lock_file(p);
     call_link(c, p->files[0].ino, process_parent(p, p->path), world_name(p->path));
 }
 
@@ -148,6 +171,28 @@ static void end_rename(struct process *p)
     process_believes(p);
 }
 
+/* Record a rename of the lease.  Return: false if the process cannot tell what it has become. */
+static bool take_new_name(struct process *p)
+{
+    p->mount->counts.renamed++;
+    p->path = p->to;
+    if (p->is_directory || p->is_pinned || !p->has_lease)
+        return true;
+    if (p->mount->options.files) { /* The rename makes the lease an ordinary file. */
+        p->has_lease = false;
+        return true;
+    }
+    if (process_may_be_pinned(p) || p->replaces_lease)
+        return false;
+    if (world_is_lock_name(p->path)) {
+        p->is_lock_file = true;
+        return true;
+    }
+    process_check_saved(p, "a rename to an ordinary name");
+    p->has_lease = false;
+    return true;
+}
+
 /* After an unknown outcome, the lease is lost under both names. */
 static void on_renamed(struct process *p, const struct answer *a)
 {
@@ -157,13 +202,10 @@ static void on_renamed(struct process *p, const struct answer *a)
         process_close_all(p);
         return;
     }
-    if (a->error == 0) {
-        p->mount->counts.renamed++;
-        p->path = p->to;
-        /* With `files`, the rename makes the lease an ordinary file. */
-        p->has_lease &= !p->mount->options.files || p->is_directory;
-    }
-    end_rename(p);
+    if (a->error == 0 && !take_new_name(p))
+        process_close_all(p);
+    else
+        end_rename(p);
 }
 
 static void on_target(struct process *p, const struct answer *a)
@@ -171,6 +213,8 @@ static void on_target(struct process *p, const struct answer *a)
     /* The kernel itself refuses a target of another type, and ignores one of the same inode. */
     bool is_handled = a->error == 0 && (S_ISDIR(a->entry.attr.st_mode) != p->is_directory ||
                                         a->entry.ino == p->source);
+    /* A rename onto the caller's own lock file replaces only the text of that. */
+    p->replaces_lease = a->error == 0 && (a->entry.ino & LEASE_INODE) != 0;
     if (a->error == 0)
         process_forget(p, a->entry.ino);
     if (is_handled || p->killed || (a->error != 0 && a->error != ENOENT))
@@ -194,7 +238,9 @@ void process_rename_lease(struct process *p)
     p->to = process_other_path(p);
     if (p->to == p->path)
         return;
-    p->is_moving = true;
+    if (world_is_lock_name(p->to))
+        process_may_make_lock_file(p);
+    p->is_moving = p->lease_text.may_be_stored = true;
     process_look_up_to_change(p, p->path, on_source);
 }
 

@@ -25,6 +25,7 @@ void process_leased(struct process *p, bool is_directory)
 {
     struct mount *m = p->mount;
     m->counts.leases++;
+    m->counts.lock_files += p->is_lock_file;
     p->state = LEASE;
     p->has_lease = true;
     p->is_pinned = p->may_be_pinned = false;
@@ -43,10 +44,13 @@ static void on_created(struct process *p, const struct answer *a)
         return;
     process_created(p, a);
     p->files[0] = process_opened(p, a->entry.ino, a);
-    if (p->mount->options.persist)
+    if (p->mount->options.persist) {
         p->state = WRITES;
-    else
-        process_leased(p, false);
+        return;
+    }
+    p->is_lock_file = !p->mount->options.files && world_is_lock_name(p->path);
+    process_begin_text(p, a->entry.ino);
+    process_leased(p, false);
 }
 
 static void on_looked_up(struct process *p, const struct answer *a)
@@ -72,6 +76,8 @@ void process_asks_for_lease(struct process *p)
     p->call.pending->check = process_check_grant;
     p->ttl_ms = p->mount->options.ttl_ms;
     p->must_exit |= p->mount->options.keep;
+    if (world_is_lock_name(p->path))
+        process_may_make_lock_file(p);
 }
 
 void process_begin_lease(struct process *p)
@@ -94,6 +100,7 @@ static void on_renewed(struct process *p, const struct answer *a)
     if (a->error != 0)
         return;
     p->is_pinned = true;
+    p->may_be_renewed = p->is_kept; /* A command makes a lock file a plain lease. */
     if (p->asked_ttl_ms != 0 && !p->may_hold_more)
         p->ttl_ms = p->asked_ttl_ms;
     process_renewed(p);
@@ -130,7 +137,7 @@ static void renew(struct process *p)
 
 static void keep(struct process *p)
 {
-    p->must_exit = true; /* Even if the call fails. */
+    p->must_exit = p->is_kept = p->may_be_renewed = true; /* Even if the call fails. */
     write_command(p, "keep", on_renewed);
 }
 
@@ -171,7 +178,7 @@ static void act_by_name(struct process *p, uint64_t what)
         return;
     else if (what < 650)
         process_close_all(p); /* The lease stays until it expires or the process exits. */
-    else if (what < 750)
+    else if (what < 750 && !p->is_symlink)
         process_rename_lease(p);
     else
         remove_name(p);
@@ -182,6 +189,11 @@ static void act_by_descriptor(struct process *p, uint64_t what)
     bool has_commands = !p->mount->options.files;
     if (what < 500 && process_locks_first(p)) {
         process_lock_lease(p);
+    } else if (has_commands && !process_may_be_pinned(p) && p->lease_text.size == 0 &&
+               process_chance(p, 300)) {
+        process_write(p); /* As most programs do after O_EXCL. */
+    } else if (what < 40 && has_commands && p->has_lease) {
+        process_write_long(p);
     } else if (what < 200) {
         renew(p);
     } else if (what < 320) {
@@ -211,7 +223,12 @@ static void act_by_descriptor(struct process *p, uint64_t what)
 void process_act_lease(struct process *p, bool quiet)
 {
     uint64_t what = quiet ? 800 : world_below(p->mount->site.world, 1000);
-    if (p->made == 0)
+    /* Some holders outlast the TTL, which only a lock file survives. */
+    if (!quiet && mount_now_ns(p->mount) < p->busy_until_ns)
+        return;
+    if (!quiet && !p->mount->options.files && process_chance(p, 30))
+        p->busy_until_ns = mount_now_ns(p->mount) + 3 * p->ttl_ms * NS_PER_MS / 2;
+    else if (p->made == 0)
         act_by_descriptor(p, what);
     else
         act_by_name(p, what);

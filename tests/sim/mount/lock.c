@@ -110,6 +110,7 @@ void process_send_want(struct process *p, const struct want *want, struct kernel
     static const int ops[] = {LOCK_UN, LOCK_SH, LOCK_EX};
     struct fuse_file_info fi = owned(p, want);
     struct flock lock = lock_of(p, want);
+    want->file->is_for_lock |= want->mode != UNLOCKED;
     p->has_flocked |= want->kind == BY_FLOCK;
     if (want->kind == BY_FLOCK)
         call_flock(c, want->file->ino, &fi, ops[want->mode] | (want->sleep ? 0 : LOCK_NB));
@@ -224,6 +225,7 @@ static void test_lock(struct process *p)
     struct fuse_file_info fi = owned(p, &p->want);
     struct flock lock = lock_of(p, &p->want);
     struct kernel_call *c = process_call(p, "F_GETLK", on_tested);
+    p->want.file->is_for_lock = true;
     p->rival = process_rival(p, &p->want, false);
     call_getlk(c, p->want.file->ino, &fi, &lock);
 }
@@ -250,12 +252,14 @@ static void on_lease_locked(struct process *p, const struct answer *a)
     } else if (a->error == 0 && has_kept_lease(p)) {
         process_believes(p);
     } else if (a->error == 0 && p->want.mode != UNLOCKED) {
+        bool had_lease = p->has_lease || p->mount->options.files;
+        process_check_saved(p, "a lock on the lease");
         p->mount->counts.taken_over++;
         p->state = LOCKS;
         p->has_lease = false;
         p->was_lease = true;
         /* If the lease has reached its deadline during the call, the descriptor may be lost. */
-        if (process_locks_first(p) && mount_now_ns(p->mount) < p->lease_until_ns)
+        if (had_lease && process_locks_first(p) && mount_now_ns(p->mount) < p->lease_until_ns)
             process_allow_reinstating(p);
         p->asked[p->want.kind] = true;
         process_take(p, &p->want);
@@ -269,7 +273,8 @@ void process_lock_lease(struct process *p)
     p->want.sleep = false;
     if (process_chance(p, 300))
         p->want.mode = UNLOCKED;
-    p->is_moving = true;
+    p->is_moving = p->is_kept = p->may_be_renewed = true;
+    p->lease_text.may_be_stored |= p->want.mode != UNLOCKED;
     p->is_converting = p->has_lease;
     process_send_want(p, &p->want, process_call(p, "lock the lease of", on_lease_locked));
 }

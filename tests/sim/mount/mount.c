@@ -97,6 +97,7 @@ void mount_think(struct mount *m, unsigned process)
     if (!m->mounted)
         return;
     site_enter(&m->site);
+    process_rely_on_renewal(p);
     process_believes(p);
     if (process == 0 && !world_is_healed(w) && world_chance(w, 4)) {
         mount_end(m);
@@ -149,6 +150,7 @@ struct mount *mount_new(struct world *w, unsigned number)
     m->kernel = (struct kernel){
         .site = &m->site,
         .fs = &m->daemon->fs,
+        .has_files = m->options.files,
         .on_readable = daemon_read,
         .on_lock = keeper_on_lock,
         .is_alive = is_alive,
@@ -186,6 +188,8 @@ void mount_free(struct mount *m)
         sim_jobs_free(m);
     buf_deinit(&m->lost_leases);
     buf_deinit(&m->exited_keepers);
+    buf_deinit(&m->left_lock_files);
+    buf_deinit(&m->found_leases);
     free(m->daemon);
     free(m);
 }

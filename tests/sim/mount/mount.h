@@ -42,6 +42,8 @@ void mount_on_command(struct mount *m,
                       uint64_t index,
                       const struct lock_command *c,
                       const struct lock_effects *effects);
+/* Report that another client has written a file. */
+void mount_on_file_changed(struct mount *m, uint64_t file_id);
 /* Record that a quota has refused one of the mount's commands. */
 void mount_on_quota_error(struct mount *m);
 /* Report an effect on one of the mount's holds.  @is_foreign: another client's command names it. */
@@ -56,7 +58,8 @@ struct mount_counts {
     uint64_t calls, leases, renamed, flocks, ranges, refused, deadlocks, waits, renewals,
         interrupts, kills, daemon_kills, stale, timeouts, written, removed, taken_over, reinstated,
         done_after_heal, killed_daemons, gone_on, given_up, kept, threads, fenced, confirmed,
-        directories, jobs, stopped_jobs, killed_members, wait_grants, wait_refusals;
+        directories, jobs, stopped_jobs, killed_members, wait_grants, wait_refusals, lock_files,
+        extended, read_back, saved, created;
 };
 struct mount_counts mount_counts(const struct mount *m);
 

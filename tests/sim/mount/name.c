@@ -42,6 +42,7 @@ static void on_target(struct process *p, const struct answer *a)
         process_forget(p, a->entry.ino);
     bool is_free = a->error == ENOENT, is_file = a->error == 0 && S_ISREG(a->entry.attr.st_mode);
     /* The kernel itself completes a rename between two names of one inode. */
+    process_may_adopt_lease(p);
     if (p->killed || (!is_free && (!is_file || a->entry.ino == p->source)))
         finish(p);
     else if (is_free && process_chance(p, 500))

@@ -61,6 +61,11 @@ static void on_done(void *arg, const struct answer *a)
         uint64_t token = process_lease_token(p, p->made != 0 ? p->made : p->files[0].ino);
         buf_add(&m->lost_leases, &token, sizeof token);
     }
+    /* The mount may still be renewing the lease for a call that has failed. */
+    p->may_be_renewed |= p->state == LEASE && (a->error == ETIMEDOUT || a->error == EINTR);
+    p->has_refused_change |= p->state == WRITES && a->error != 0;
+    if (a->error == 0 && a->request->head.opcode == FUSE_LOOKUP)
+        process_found_inode(p, a->entry.ino);
     if (p->state == LOCKS && a->request->head.opcode == FUSE_UNLINK)
         process_holder_unlink_returned(p, a->error);
     /* The mount releases a lost lock in the background, so a later unlock does not wait for that. */
@@ -314,10 +319,31 @@ static void release(struct process *p, struct file *f)
         p->mount->kernel.last_unique;
 }
 
+/* On a default mount, a name that is created and closed without a lock request leaves a file. */
+static bool leaves_file(const struct process *p, const struct file *f)
+{
+    return !p->mount->options.files && f->is_creator && !f->is_for_lock &&
+           (f->ino & LEASE_INODE) == 0;
+}
+
+static void check_file_left(struct process *p, const struct file *f)
+{
+    if (p->state != WRITES || p->has_refused_change || process_may_be_moved(p, p->path))
+        return;
+    p->mount->counts.created++;
+    /* close(2) does not report that the file could not be stored. */
+    if (!process_name_was_taken(p, f) && !p->call.was_signaled &&
+        !process_has_cause(p, &p->call, ETIMEDOUT) && !process_has_cause(p, &p->call, EBUSY) &&
+        !process_has_cause(p, &p->call, ENOSPC))
+        process_fail(p, "it has created and closed %s, but no file exists", world_path(p->path));
+}
+
 static void on_flushed(struct process *p, const struct answer *a)
 {
     struct world *w = p->mount->site.world;
     process_expects(p, "close", a->error, NULL);
+    if (a->error == 0 && leaves_file(p, p->at))
+        check_file_left(p, p->at);
     release(p, p->at);
     bool is_last = p->files[0].fi.fh == 0 && p->files[1].fi.fh == 0;
     /* A restarted or resumed daemon cannot respond to the leader until it has reconnected. */
@@ -334,6 +360,8 @@ static void flush(struct kernel_call *c, struct process *p, const struct file *f
 {
     struct fuse_file_info fi = f->fi;
     fi.lock_owner = process_files_name(p);
+    if (leaves_file(p, f))
+        p->mount->n_due_files++;
     call_flush(c, f->ino, &fi);
 }
 
@@ -372,6 +400,7 @@ static void become_idle(struct process *p)
                           .timed_out_until_ns = p->timed_out_until_ns,
                           .last_wait_ms = p->last_wait_ms,
                           .killed = p->killed || p->must_exit,
+                          .ends_shell = p->ends_shell,
                           .was_kept = p->was_kept || p->must_exit,
                           .has_orphaned_lease = p->has_orphaned_lease,
                           .has_orphans = p->has_orphans || p->has_used_thread};
@@ -379,6 +408,7 @@ static void become_idle(struct process *p)
 
 void process_close_all(struct process *p)
 {
+    process_leave_lock_file(p);
     p->is_closing = true;
     p->has_lease = false;
     process_unlocked(p, NULL);
@@ -406,7 +436,11 @@ static void process_exit(struct process *p)
     site_readable(&m->site, kernel_pidfd(p->pid));
     if (p->was_kept)
         buf_add(&m->exited_keepers, &p->pid, sizeof p->pid);
-    p->killed = p->was_kept = p->has_orphans = p->has_orphaned_lease = false;
+    if (p->ends_shell) {
+        site_readable(&m->site, kernel_pidfd(p->shell));
+        p->shell = ++m->last_pid;
+    }
+    p->killed = p->ends_shell = p->was_kept = p->has_orphans = p->has_orphaned_lease = false;
     p->pid = ++m->last_pid;
 }
 
@@ -492,8 +526,12 @@ static void on_path_chosen(struct process *p, const struct answer *a)
         process_begin_wait(p);
     else if (what < 28)
         process_begin_lease(p);
-    else if (what < 34)
+    else if (what < 32 && world_is_lock_name(p->path))
         process_begin_mkdir(p);
+    else if (what < 35 && world_is_lock_name(p->path) && !p->mount->options.persist)
+        process_begin_symlink(p);
+    else if (what < 35)
+        process_begin_lease(p);
     else if (what < 40)
         process_begin_link(p);
     else if (what < 75)

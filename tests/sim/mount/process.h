@@ -2,7 +2,9 @@
  *
  *     process.c    calls, open files, signals and exits
  *     lease.c      leases acquired with O_EXCL
- *     habit.c      leases acquired with mkdir, link and rename
+ *     habit.c      leases acquired with mkdir, symlink, link and rename
+ *     lock_file.c  which leases the mount renews
+ *     text.c       the text of leases, and what a descriptor reads
  *     lock.c       flock and fcntl locks
  *     reinstate.c  a lock that precedes the first command of a lease
  *     thread.c     a second thread that locks through the same descriptor
@@ -28,7 +30,8 @@
 #define FILES       2u                  /* Descriptors per process. */
 #define LEASE_INODE (UINT64_C(1) << 63) /* The node ID of a lease is this plus its token. */
 /* The mode of files that O_EXCL creates on a `persist` mount; it identifies them in the log. */
-#define PERSIST_MODE 0604u
+#define PERSIST_MODE  0604u
+#define WRITE_OFFSETS 60u /* Writes begin below this offset. */
 
 enum state {
     IDLE,
@@ -51,6 +54,7 @@ struct file {
     uint64_t since_index;
     bool outlives_name;  /* The file can still be locked after its removal. */
     bool is_creator;     /* The open found the name free. */
+    bool is_for_lock;    /* A lock has been requested or tested through it. */
     bool has_locked;     /* A lock has been granted through it. */
     bool has_used_fcntl; /* One of those was an fcntl lock, and no close(2) has followed. */
     bool is_stale;       /* fsync(2) has reported a lost lock. */
@@ -137,6 +141,14 @@ struct wait_call {
     uint64_t since_index; /* The newest acknowledged log index before that. */
 };
 
+/* What a process has written to its lease. */
+struct lease_text {
+    uint64_t file_id;   /* The file that must get the text; 0 if the text is unknown. */
+    bool may_be_stored; /* A rename or lock request stores the text first, even if it then fails. */
+    size_t size;
+    char data[WRITE_OFFSETS + LONG_TEXT_BYTES];
+};
+
 enum change_kind {
     CHANGE_NONE,
     CHANGE_WRITE,
@@ -172,6 +184,7 @@ struct process {
     bool killed;             /* It exits as soon as its calls return. */
     bool must_exit;          /* The mount renews a lease for as long as the process lives. */
     bool was_kept;           /* `must_exit` was set for an earlier path. */
+    bool ends_shell;         /* The shell may hold a lock file, so it exits with the process. */
     bool has_orphans;        /* A lock call has failed, and the cluster may still grant it. */
     uint64_t orphaned_ns;    /* The mount's clock when the latest such call returned. */
     bool has_orphaned_lease; /* The same for a call that acquires a lease. */
@@ -187,13 +200,20 @@ struct process {
 
     /* Fields for state LEASE. */
     fuse_ino_t made; /* The inode of a lease without a descriptor, with a reference; or 0. */
-    bool is_directory;
-    bool has_lease;     /* The lease has not become a file, and no release has begun. */
-    bool is_moving;     /* A call may be renaming or replacing the lease. */
-    bool is_converting; /* That call is flock(2) or fcntl(2). */
-    bool is_pinned;     /* `renew` or `keep` has succeeded, so the lease must survive a lock. */
-    bool may_be_pinned; /* The process has written one of these commands. */
-    uint64_t ttl_ms;    /* A lower bound, which is 0 after another client has renewed the lease. */
+    bool is_directory, is_symlink;
+    bool is_kept;           /* The process has written `keep`, or has locked the lease. */
+    uint64_t busy_until_ns; /* The mount's clock; until then, the process makes no call. */
+    bool is_lock_file;      /* Until a command, the default mount renews it and stores its text. */
+    bool may_be_renewed;    /* It may be a lock file, or `keep` or a lock may keep it alive. */
+    unsigned n_late_renewals; /* Renewals between calls, although `may_be_renewed` is false. */
+    struct lease_text lease_text;
+    bool has_lease;      /* The lease has not become a file, and no release has begun. */
+    bool is_moving;      /* A call may be renaming or replacing the lease. */
+    bool replaces_lease; /* That call is a rename whose target was a lease. */
+    bool is_converting;  /* That call is flock(2) or fcntl(2). */
+    bool is_pinned;      /* `renew` or `keep` has succeeded, so the lease must survive a lock. */
+    bool may_be_pinned;  /* The process has written one of these commands. */
+    uint64_t ttl_ms;     /* A lower bound, which is 0 after another client has renewed the lease. */
     uint64_t asked_ttl_ms;
     uint64_t new_token;      /* The lease that has replaced the creator's lock, or 0. */
     uint64_t lease_until_ns; /* The mount's clock; until then, the lease is certainly valid. */
@@ -215,6 +235,8 @@ struct process {
     struct want want;
     uint64_t asked_ns; /* World time at which the latest lock call began. */
     uint64_t rival; /* When the current call began: the token in its way, or the file it reads. */
+
+    bool has_refused_change; /* WRITES: a call has failed, so the close may store no file. */
 
     struct wait_call wait;
     uint64_t last_wait_ms; /* The duration of the latest such open, on any path. */
@@ -265,6 +287,9 @@ struct mount {
     struct incidents incidents;
     struct buf lost_leases;     /* The tokens of leases that the mount has left to expire. */
     struct buf exited_keepers;  /* The PIDs of exited processes whose leases the mount renewed. */
+    struct buf left_lock_files; /* The tokens of lock files that their holders have not removed. */
+    struct buf found_leases; /* The tokens of leases that a process may have taken over by name. */
+    unsigned n_due_files;    /* Closes of created names that can still store a file. */
     struct change_list changes; /* Changes that may still take effect or have not returned. */
     uint64_t n_files, n_texts;
     uint32_t last_pid;
@@ -431,6 +456,9 @@ uint64_t names_below(uint64_t directories, const char *name);
  * has just returned.  For a lookup, EEXIST means that it has found the name. */
 bool process_explains(const struct process *p, const struct call_record *call, int error);
 
+/* Return true if the name of an open file has had an entry or a waiter since it was opened. */
+bool process_name_was_taken(const struct process *p, const struct file *f);
+
 /* ---- lease.c, habit.c ---- */
 
 void process_begin_lease(struct process *p);
@@ -444,9 +472,39 @@ void process_renewed(struct process *p);
 uint64_t lease_span_ns(uint64_t ttl_ms);
 
 void process_begin_mkdir(struct process *p);
+void process_begin_symlink(struct process *p);
 void process_begin_link(struct process *p);
 void process_rename_lease(struct process *p);
 void process_touch_lease(struct process *p);
+
+/* ---- lock_file.c ---- */
+
+/* Return true if the process or another client may have sent a command to the lease. */
+bool process_may_be_pinned(const struct process *p);
+/* Record that the current call may make a lock file, which lasts until the process exits. */
+void process_may_make_lock_file(struct process *p);
+/* The same for a rename or link of `p->source`, which an exited child of the shell may have left. */
+void process_may_adopt_lease(struct process *p);
+/* Extend `lease_until_ns` of a lock file for as long as no fault excuses its expiry. */
+void process_rely_on_renewal(struct process *p);
+/* Record that the process leaves its lease behind, if that is a lock file. */
+void process_leave_lock_file(struct process *p);
+/* Record the result of a lookup. */
+void process_found_inode(struct process *p, fuse_ino_t ino);
+/* Check that the mount has a reason to release, or to renew, one of its leases. */
+void mount_check_release(struct mount *m, uint64_t token);
+void process_check_renewal(struct process *p, uint64_t token);
+
+/* ---- text.c ---- */
+
+/* Record that O_EXCL has created a lease without text. */
+void process_begin_text(struct process *p, fuse_ino_t ino);
+/* Record the result of a write through the first descriptor. */
+void process_wrote_text(struct process *p, const struct answer *a);
+/* Check that the call `what`, which has just ended the lease, has left a file with its text. */
+void process_check_saved(struct process *p, const char *what);
+/* Check the result of a read.  @file_id: the descriptor's file when the call began, or 0. */
+void process_check_read(struct process *p, uint64_t file_id, struct bytes text);
 
 /* ---- lock.c, thread.c ---- */
 
@@ -490,6 +548,7 @@ void process_begin_file(struct process *p);
 void process_act_file(struct process *p, bool quiet);
 /* Write, read or change the attributes of the first open file. */
 void process_write(struct process *p);
+void process_write_long(struct process *p);
 void process_read(struct process *p);
 void process_set_attributes(struct process *p);
 

@@ -80,6 +80,7 @@ void process_reinstate(struct process *p)
     bool keeps = process_chance(p, 300);
     const char *text = keeps ? "keep" : "renew";
     p->must_exit |= keeps;
+    p->is_lock_file = false;
     p->is_reinstating = true;
     p->ttl_ms = m->options.ttl_ms;
     /* The mount gives up the lock at its timeout, which is rounded to milliseconds, or after half the
