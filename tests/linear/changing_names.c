@@ -8,7 +8,6 @@
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdio.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -71,12 +70,27 @@ bool changing_names_open(struct worker *w, struct hold *h)
     return true;
 }
 
+/* Return true if the open file is known to have one of the names. */
+static bool has_name(int fd)
+{
+    struct stat own, named;
+
+    if (fstat(fd, &own) < 0)
+        return false;
+    for (unsigned i = 0; i < N_NAMES; i++) {
+        char path[PATH_LEN];
+        (void)snprintf(path, sizeof path, DIRECTORY "/%u", i);
+        if (stat(path, &named) == 0 && named.st_ino == own.st_ino)
+            return true;
+    }
+    return false;
+}
+
 int changing_names_acquire(struct worker *w, struct hold *h, bool wait)
 {
-    (void)w;
-    if (flock(h->fd, (h->shared ? LOCK_SH : LOCK_EX) | (wait ? 0 : LOCK_NB)) == 0)
-        return 0;
-    return errno == ESTALE ? ECANCELED : errno; /* ESTALE: the file has been removed. */
+    int error = worker_flock(w, h, wait);
+    /* A removed file cannot be locked.  A non-blocking flock reports that as a busy lock. */
+    return error == ESTALE || (error == EAGAIN && !has_name(h->fd)) ? ECANCELED : error;
 }
 
 int changing_names_check(struct worker *w, struct hold *h)

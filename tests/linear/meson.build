@@ -1,7 +1,7 @@
 # The checker of histories, and what tests/chaos and tests/soak run.
 executable(
   'linear_worker',
-  files('changing_names.c', 'small_files.c', 'styles.c', 'worker.c'),
+  files('changing_names.c', 'small_files.c', 'styles.c', 'try_flock.c', 'worker.c'),
   dependencies: [base_dep],
 )
 executable('linear_network', files('network.c'), dependencies: [base_dep])

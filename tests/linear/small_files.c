@@ -26,19 +26,23 @@ static void write_text(struct worker *w, const char *path)
     (void)snprintf(text, sizeof text, "%s-%u", w->name, w->n + 1);
     (void)snprintf(keys, sizeof keys, " text=%s", text);
     memset(text + strlen(text), '\n', TEXT_LEN - strlen(text));
-    int fd = open(path, O_CREAT | O_WRONLY | O_CLOEXEC, 0666);
-    if (fd < 0)
-        return; /* No request was sent. */
+    /* The operation includes the open, which leaves an empty file if the worker is killed or the
+     * write fails.  The outcome of a failed write is therefore unknown. */
     unsigned n = worker_invoke(w, "write", path, keys);
+    int fd = open(path, O_CREAT | O_WRONLY | O_CLOEXEC, 0666);
+    if (fd < 0) {
+        worker_answer(w, n, ECANCELED, "");
+        return;
+    }
     int error = write(fd, text, TEXT_LEN) == TEXT_LEN ? 0 : errno;
-    worker_answer(w, n, error, "");
+    worker_answer(w, n, error == ESTALE || error == EPERM ? EINPROGRESS : error, "");
     (void)close(fd);
 }
 
 static void read_text(struct worker *w, const char *path)
 {
     static char text[TEXT_SIZE];
-    char keys[64] = " held=1"; /* A held file reads as its lock report. */
+    char keys[64] = " held=1"; /* A lease reads as its report. */
 
     unsigned n = worker_invoke(w, "look", path, "");
     int fd = open(path, O_RDONLY | O_CLOEXEC);

@@ -39,6 +39,14 @@ static void token_by_descriptor(struct worker *w, struct hold *h)
     h->token = token_of(fgetxattr(h->fd, "user.holdfast.token", text, sizeof text - 1), text);
 }
 
+/* After the loss of a lock, the attribute has the token of the next holder. */
+static void token_of_lock(struct worker *w, struct hold *h)
+{
+    token_by_descriptor(w, h);
+    if (fsync(h->fd) < 0)
+        h->token = 0;
+}
+
 static void token_by_text(struct worker *w, struct hold *h)
 {
     (void)worker_read(w, h->path, h->fd, &h->token);
@@ -58,7 +66,9 @@ static int excl_renew(struct worker *w, struct hold *h)
 {
     if (random_below(&w->random, 3) == 0)
         return errno_of(utimensat(AT_FDCWD, h->path, NULL, 0));
-    return write_word(h->fd, "renew");
+    int error = write_word(h->fd, "renew");
+    h->is_pinned |= error == 0;
+    return error;
 }
 
 static int descriptor_check(struct worker *w, struct hold *h)
@@ -155,11 +165,21 @@ static int link_release(struct worker *w, struct hold *h)
 
 static int flock_acquire(struct worker *w, struct hold *h, bool wait)
 {
-    (void)w;
     h->fd = open(h->path, O_CREAT | O_RDWR | O_CLOEXEC, 0666);
     if (h->fd < 0)
         return errno == EINTR || errno == ETIMEDOUT ? ECANCELED : errno;
-    return errno_of(flock(h->fd, (h->shared ? LOCK_SH : LOCK_EX) | (wait ? 0 : LOCK_NB)));
+    return worker_flock(w, h, wait);
+}
+
+/* The holder reads its file, which is empty, or receives ESTALE if it has lost the lock. */
+static int holder_check(struct worker *w, struct hold *h)
+{
+    char byte;
+
+    if (random_below(&w->random, 3) == 0)
+        return errno_of(fsync(h->fd));
+    ssize_t n = pread(h->fd, &byte, 1, 0);
+    return n > 0 ? EBADMSG : errno_of((int)n);
 }
 
 static int flock_release(struct worker *w, struct hold *h)
@@ -248,12 +268,14 @@ const struct style styles[] = {
      .release = excl_release},
     {.name = "mkdir",
      .lease = true,
+     .is_lock_file = true,
      .acquire = mkdir_acquire,
      .token = mkdir_token,
      .renew = path_renew,
      .release = mkdir_release},
     {.name = "link",
      .lease = true,
+     .is_lock_file = true,
      .acquire = link_acquire,
      .token = link_token,
      .renew = path_renew,
@@ -268,8 +290,8 @@ const struct style styles[] = {
     {.name = "flock",
      .can_wait = true,
      .acquire = flock_acquire,
-     .token = token_by_text,
-     .check = descriptor_check,
+     .token = token_of_lock,
+     .check = holder_check,
      .release = flock_release},
     {.name = "wait",
      .locks_of = "flock",
@@ -282,8 +304,8 @@ const struct style styles[] = {
     {.name = "fcntl",
      .can_wait = true,
      .acquire = fcntl_acquire,
-     .token = token_by_text,
-     .check = descriptor_check,
+     .token = token_of_lock,
+     .check = holder_check,
      .release = fcntl_release},
     {.name = "inode", /* It records no tokens, because a rename or link changes them. */
      .can_wait = true,

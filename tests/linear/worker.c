@@ -189,6 +189,16 @@ int worker_read(struct worker *w, const char *lock, int fd, uint64_t *ret_token)
     return 0;
 }
 
+/* Record that a lock's name exists.  That proves no holder of an flock or fcntl lock: a worker that is
+ * killed between its open and its lock request leaves an empty file. */
+static void answer_exists(struct worker *w, unsigned n, uint64_t ns)
+{
+    if (w->style->lease)
+        answer(w, n, ns, "ok", " some=1");
+    else
+        (void)answer_error(w, n, ns, ECANCELED);
+}
+
 /* Read a lock's state without holding it. */
 static void look(struct worker *w, const struct hold *h)
 {
@@ -202,7 +212,7 @@ static void look(struct worker *w, const struct hold *h)
         int error = stat(h->path, &st) < 0 ? errno : 0;
         ns = worker_now_ns();
         if (error == 0)
-            answer(w, n, ns, "ok", " some=1");
+            answer_exists(w, n, ns);
         else if (error == ENOENT)
             answer(w, n, ns, "ok", " tokens=");
         else
@@ -221,7 +231,7 @@ static void look(struct worker *w, const struct hold *h)
         (void)answer_error(w, n, ns, error);
         return;
     }
-    answer(w, n, ns, "ok", " some=1");
+    answer_exists(w, n, ns);
     (void)worker_read(w, h->path, fd, NULL);
     (void)close(fd);
 }
@@ -242,7 +252,10 @@ void worker_pause_ms(struct worker *w, uint64_t min, uint64_t max)
 
 static uint64_t believed_until(const struct worker *w, const struct hold *h)
 {
-    return w->style->lease ? h->sent_ns + w->ttl_ns - w->ttl_ns / 128 - 5 * MS : UINT64_MAX;
+    /* A lock file does not expire while the worker lives, so the worker must not abandon it. */
+    if (!w->style->lease || w->style->is_lock_file)
+        return UINT64_MAX;
+    return h->sent_ns + w->ttl_ns - w->ttl_ns / 128 - 5 * MS;
 }
 
 static void name_hold(const struct hold *h, char *out, size_t size, const char *more)
@@ -354,6 +367,11 @@ static bool move(struct worker *w, struct hold *h)
 
     if (strcmp(w->style->name, "rename") != 0 || random_below(&w->random, 2) == 0)
         return true;
+    /* A rename would turn a lease that has received no command into a file. */
+    while (!h->is_pinned) {
+        if (w->dead || stopping || !renew(w, h))
+            return false;
+    }
     size_t len = strlen(h->path) - strlen(OTHER);
     if (strcmp(h->path + len, OTHER) == 0)
         (void)snprintf(to, sizeof to, "%.*s", (int)len, h->path);

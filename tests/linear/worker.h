@@ -24,6 +24,7 @@ struct hold {
     uint64_t token;      /* 0 = not known. */
     uint64_t sent_ns;    /* When the acquire, or the newest renewal that succeeded, was sent. */
     bool shared;
+    bool is_pinned;           /* `renew` has been written to the lease. */
     unsigned lo, hi;          /* fcntl: the range. */
     char temporary[PATH_LEN]; /* link: the file that it is linked from; "" = none. */
 };
@@ -34,6 +35,7 @@ struct style {
     const char *name;
     const char *locks_of; /* Optional: the style for whose locks this one competes. */
     bool lease;           /* The lock has a TTL and can be renewed. */
+    bool is_lock_file;    /* The mount renews that lease for as long as the worker lives. */
     bool can_wait;        /* Its acquire can wait in the queue. */
     int (*acquire)(struct worker *w, struct hold *h, bool wait);
     void (*token)(struct worker *w, struct hold *h); /* Find out h->token; optional. */
@@ -55,7 +57,8 @@ struct worker {
     unsigned n; /* Operations so far. */
     struct random random;
     int log;
-    bool dead; /* The mount is gone. */
+    uint64_t flock_errors; /* A hash of the counters that try_flock.c has last read. */
+    bool dead;             /* The mount is gone. */
 };
 
 /* All styles; the last one has no name. */
@@ -73,6 +76,9 @@ void worker_answer(struct worker *w, unsigned n, int error, const char *keys);
 
 /* small_files.c: one operation on a small file, or two. */
 void small_files_cycle(struct worker *w);
+
+/* try_flock.c: call flock(2).  Return: 0 or an errno, which is EAGAIN only for a busy lock. */
+int worker_flock(struct worker *w, const struct hold *h, bool wait);
 
 /* changing_names.c: the style "inode". */
 bool changing_names_open(struct worker *w, struct hold *h);
