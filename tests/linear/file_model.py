@@ -95,7 +95,8 @@ class Model:
 
     def flock(self, state, call, index):
         if self.is_default(call) and state.is_removed(index):
-            return "ESTALE", state
+            # fcntl(2) reports the cause, and a non-blocking flock(2) reports a busy lock.
+            return "EAGAIN" if call.result == "EAGAIN" else "ESTALE", state
         if state.files[index].holder not in (0, call.descriptor):
             return "EAGAIN", state
         return "ok", state.with_file(index, holder=call.descriptor)
