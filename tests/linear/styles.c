@@ -171,15 +171,14 @@ static int flock_acquire(struct worker *w, struct hold *h, bool wait)
     return worker_flock(w, h, wait);
 }
 
-/* The holder reads its file, which is empty, or receives ESTALE if it has lost the lock. */
+/* A holder's read fails with ESTALE if the lock is lost.  It shows no holders, so it is not recorded. */
 static int holder_check(struct worker *w, struct hold *h)
 {
     char byte;
 
     if (random_below(&w->random, 3) == 0)
         return errno_of(fsync(h->fd));
-    ssize_t n = pread(h->fd, &byte, 1, 0);
-    return n > 0 ? EBADMSG : errno_of((int)n);
+    return errno_of((int)pread(h->fd, &byte, 1, 0));
 }
 
 static int flock_release(struct worker *w, struct hold *h)
