@@ -268,8 +268,11 @@ static struct change_key key_of_part(const struct mount *m, struct bytes text)
 static struct change_key key_of_write(const struct mount *m, const struct lock_command *c)
 {
     const struct bytes none = bytes_str("");
-    bool has_lease_text = (c->flags & LOCK_F_CUT) != 0 && ((c->flags & LOCK_F_LEAVE) != 0 ||
-                                                           (c->note.size > 0 && !m->options.files));
+    /* The text is empty if the mount has postponed the O_TRUNC of a lease until a later call. */
+    bool is_of_lease = c->token != 0 && (c->flags & LOCK_F_ANYWHERE) != 0;
+    bool has_lease_text =
+        (c->flags & LOCK_F_CUT) != 0 && ((c->flags & LOCK_F_LEAVE) != 0 ||
+                                         (!m->options.files && (c->note.size > 0 || is_of_lease)));
     if (has_lease_text || c->note.size == LONG_TEXT_BYTES)
         return key_of_part(m, c->note);
     if (c->note.size > 0)
