@@ -67,7 +67,8 @@ static void on_turn(void *arg)
 {
     struct mount *m = arg;
     settle(m);
-    mount_check_descriptors(m);
+    if (m->daemon->records != NULL) /* Otherwise on_freed() has freed the descriptors. */
+        mount_check_descriptors(m);
     if (m->daemon->client != NULL && !m->site.is_dead)
         m->daemon->saved_boot_ns = m->daemon->client->session.deadline_boot_ns;
     if (m->daemon->client != NULL && !m->kernel.is_down &&
