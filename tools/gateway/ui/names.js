@@ -127,7 +127,7 @@ const CLI_OWNER = /^([^:]+):\d+:\d+:[0-9a-f]{16}$/;
 const LIBRARY_OWNER = /^([\w.-]+)@([\w.-]+)-(\d+)-[0-9a-f]{16}$/;
 
 // Return a label for a holder or waiter, such as "alice: backup.sh (4242)".  An HTTP client is shown by its subject and
-// owner ID.  Events and holds from old data lack the user and program, so the PID or the owner string takes their place.
+// owner ID.  Events and holds from old data lack the user and program, so the PID or the owner takes their place.
 export function whoOf({ kind, pid, user, program, subject, owner_id: owner }) {
   let what = owner ?? "unknown owner";
   if (program) what = pid ? `${program} (${pid})` : program;
