@@ -19,7 +19,9 @@ MACHINES = ["gateway add-user", "backup save", "backup check", "cluster leave",
 
 def check_events(events, m):
     """Check the lines of `events`, up to the event for a renamed lock."""
-    os.close(m.acquire("moved"))
+    fd = m.acquire("moved")
+    os.write(fd, b"renew\n")  # The rename would otherwise turn the lease into a file.
+    os.close(fd)
     os.rename(m.path("moved"), m.path("moved2"))
     for line in events.stdout:
         value = json.loads(line)
