@@ -11,7 +11,7 @@
  * | a write too long for notes | lease            | lock file      | file              |
  * | flock, fcntl, chmod        | lease, lock file | file           | file              |
  *
- * For mkdir, .pid is no lock name.  With `-o persist`, a free name always becomes a file.  The tree
+ * For mkdir, .pid does not count.  With `-o persist`, a free name always becomes a file.  The tree
  * lock `.holdfast` is never a file.  `renew` and `keep` pin a lease or lock file, and no call
  * changes the kind of a pinned lease. */
 #ifndef HOLDFAST_FS_INODE_NAME_KIND_H

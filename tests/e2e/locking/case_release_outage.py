@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """A release that times out takes effect after the outage, wherever its path walk timed out.  No other call does."""
-# seconds: 25
+# seconds: 28
 import errno
 import os
 import signal
@@ -115,6 +115,14 @@ def remembered_directory_leads_to_no_other_lock(c, observer):
     equal(wait_for("a response", LIMIT_S, result), "refused", "a second lock on one name")
 
 
+def close_reports_a_file_that_was_not_stored(c):
+    mount = mount_with(c, "creator", "rw")
+    fd = os.open(mount.path("empty"), os.O_CREAT | os.O_WRONLY)
+    c.nodes[1].process.stop()
+    expect_errno(errno.ETIMEDOUT, lambda: os.close(fd), "the close of a new file")
+    c.nodes[1].process.cont()
+
+
 def main(t):
     t.need_root()
     t.need_fuse()
@@ -124,6 +132,7 @@ def main(t):
     observer = c.mount("observer", options="persist,session_ttl=10m,timeout=60s")
     only_releases_take_effect(c, observer)
     remembered_directory_leads_to_no_other_lock(c, observer)
+    close_reports_a_file_that_was_not_stored(c)
 
 
 if __name__ == "__main__":
