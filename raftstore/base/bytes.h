@@ -39,6 +39,12 @@ static inline bool bytes_equal(struct bytes a, struct bytes b)
     return a.size == b.size && bytes_compare(a, b) == 0;
 }
 
+static inline bool bytes_has_prefix(struct bytes b, const char *prefix)
+{
+    return b.size >= strlen(prefix) &&
+           bytes_equal(bytes_of(b.data, strlen(prefix)), bytes_str(prefix));
+}
+
 /* FNV-1a hash. It does not resist deliberate collisions.
  * @key: BYTES_HASH_BEGIN, or the hash of the preceding data. */
 #define BYTES_HASH_BEGIN UINT64_C(0xcbf29ce484222325)

@@ -32,6 +32,7 @@ static const struct lock_op_info ops[] = {
     [LOCK_OP_REMOVE] = {"remove", 2, LOCK_RIGHT_FILE, REQUEST_OTHER, .is_change = true},
     [LOCK_OP_REGISTER] = {"register", 7, LOCK_RIGHT_NODE, REQUEST_OTHER},
     [LOCK_OP_WAIT] = {"wait", 8, LOCK_RIGHT_SESSION, REQUEST_RENEW},
+    [LOCK_OP_CONFIRM_STOP] = {"confirm-stop", 11, LOCK_RIGHT_HOLD, REQUEST_RELEASE},
 };
 
 const struct lock_op_info *lock_op_info(uint32_t op)
@@ -78,6 +79,8 @@ const char *lock_code_name(uint32_t code)
         [LOCK_TOO_BIG] = "too_big",
         [LOCK_EARLY] = "early",
         [LOCK_WAITING] = "waiting",
+        [LOCK_IN_USE] = "in_use",
+        [LOCK_IS_LINK] = "is_link",
     };
     return name_of(names, sizeof names / sizeof names[0], code);
 }

@@ -221,7 +221,8 @@ static enum access_decision authorize_hold(struct access *a,
     enum access_decision yes = ACCESS_YES;
     struct lock_hold_view hold;
     struct bytes path = c->n_paths > 0 ? c->paths[0] : bytes_of(NULL, 0);
-    bool anywhere = c->token != 0 && (c->flags & LOCK_F_ANYWHERE) != 0;
+    bool anywhere =
+        c->token != 0 && (c->flags & LOCK_F_ANYWHERE) != 0 && c->op != LOCK_OP_CONFIRM_STOP;
     bool found = anywhere && lock_find_token(state->table, c->token, &hold, &path);
     if (c->n_paths == 0)
         return no(ret_denial, verb, path);

@@ -15,16 +15,28 @@ struct lock_holder {
     uint32_t gid;
     uint32_t perm;
     struct lock_names names;
-    uint32_t job;      /* enum lock_job_type. */
-    uint32_t handover; /* The lease's last enum lock_handover, unless a renewal has undone it. */
-    struct bytes adopter;
+    uint32_t job;         /* enum lock_job_type. */
+    uint32_t handover;    /* The lease's last enum lock_handover, unless a renewal has undone it. */
+    struct bytes adopter; /* For a stop hold: the token of the broken hold, in decimal. */
 };
 
 /* Return what is displayed as the holder's program. */
 static inline struct bytes holder_program(const struct lock_holder *h)
 {
-    return h->adopter.size > 0 ? h->adopter : h->names.program;
+    bool is_adopted = h->adopter.size > 0 && h->handover != LOCK_HANDOVER_STOP;
+    return is_adopted ? h->adopter : h->names.program;
 }
+
+/* Return the token of the hold that a stop hold has replaced, or 0 for any other hold. */
+uint64_t holder_broken_token(const struct lock_holder *h);
+
+/* Return true if a program works under a hold, so that no other client may release it.  Only the
+ * token identifies the holder of any other lease, such as one of O_EXCL.
+ * @ttl_ms: 0 for a session hold. */
+bool lock_hold_is_in_use(const struct lock_holder *h,
+                         uint64_t ttl_ms,
+                         struct bytes owner,
+                         struct bytes note);
 
 enum holder_field_type {
     HOLDER_NUMBER, /* uint32_t. */

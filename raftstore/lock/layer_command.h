@@ -59,9 +59,15 @@ enum lock_code op_renew(struct op *o);
 enum lock_code op_release(struct op *o);
 enum lock_code op_convert(struct op *o);
 enum lock_code op_note(struct op *o);
-enum lock_code op_break(struct op *o);
 enum lock_code find_own(struct op *o, struct hold **ret_hold);
+/* Collect the holds that a RELEASE or BREAK affects in t->own. */
+enum lock_code collect_own(struct op *o, bool posix_only);
 enum lock_code convert_hold(struct op *o, struct hold *h, bool exclusive);
+
+/* break.c */
+
+enum lock_code op_break(struct op *o);
+enum lock_code op_confirm_stop(struct op *o);
 
 /* directory.c */
 

@@ -40,6 +40,8 @@ struct hold *hold_renew(struct lock_table *t,
 struct hold *hold_claim_again(struct lock_table *t, struct hold *h);
 struct hold *hold_update_note(struct lock_table *t, struct hold *h, struct bytes note);
 struct hold *hold_set_mode(struct lock_table *t, struct hold *h, bool exclusive);
+/* Return: the hold, which may have been reallocated. */
+struct hold *hold_set_handover(struct lock_table *t, struct hold *h, enum lock_handover handover);
 void hold_made(struct lock_table *t, const struct hold *h);
 void result_of_hold(const struct hold *h, struct lock_result *ret);
 uint64_t take_tokens(struct lock_table *t, uint64_t n);
@@ -160,5 +162,23 @@ bool waiter_yield_timeout_valid(const struct waiter *w);
 /* Expire the leases, sessions, lock-delays and waits whose deadlines have passed by the table's
  * current time. Return: true if there were any. */
 bool expire_due(struct lock_table *t, const struct lock_command *c);
+
+/* stop_hold.c */
+
+/* Stop holds that are not in the table yet.  Initialize it with zeros. */
+struct stop_holds {
+    struct hold *first, *last;
+    uint64_t last_token; /* Of the hold that `last` replaces. */
+};
+
+/* Return the owner of the stop holds that replace the holds of `owner`.  It is stored in `to`. */
+struct bytes stop_hold_owner(struct bytes owner, char to[static LOCK_OWNER_BYTES_MAX]);
+/* Return true if the BREAK `o` must wait for the holder of `h` to stop. */
+bool stop_hold_is_needed(const struct op *o, const struct hold *h);
+/* Add the stop hold of `h` to the list, if it needs one.  Call this before `h` ends. */
+void stop_holds_prepare(const struct op *o, const struct hold *h, struct stop_holds *list);
+/* Grant the list's holds after the broken ones have ended, and report the longest in the result. */
+void stop_holds_grant(const struct op *o, struct stop_holds *list);
+uint64_t stop_hold_remaining_ms(const struct lock_table *t, const struct hold *h);
 
 #endif

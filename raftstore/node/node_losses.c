@@ -6,15 +6,8 @@
 
 /* Released programs send these values, so they never change. */
 #define RUN_OUTCOME_LOST (LOCK_OUTCOME_EXITED + 79u) /* EXIT_LOST of `holdfast run`. */
-#define RUN_NOTE_ENDED   "ended with status "        /* CLI_NOTE_ENDED. */
-#define HTTP_PREFIX      "http/"
 #define LOST_PREFIX      "lost-" /* Begins the request ID of a holder that has given up its lock. */
 #define RANDOM_DIGITS    16u     /* At the end of a client library's owner ID. */
-
-static bool starts_with(struct bytes text, const char *prefix)
-{
-    return text.size >= strlen(prefix) && memcmp(text.data, prefix, strlen(prefix)) == 0;
-}
 
 /* Remove a final "-" and the following `digits` from `text`.  Return: the number of digits, or 0. */
 static size_t cut_number(struct bytes *text, const char *digits)
@@ -63,7 +56,7 @@ struct applied_command {
 
 static bool reports_loss(const struct lock_command *c)
 {
-    return c->outcome == RUN_OUTCOME_LOST || starts_with(c->request_id, LOST_PREFIX);
+    return c->outcome == RUN_OUTCOME_LOST || bytes_has_prefix(c->request_id, LOST_PREFIX);
 }
 
 /* Describe the holder of a hold.  Return: true if it keeps the hold alive for as long as it relies on it. */
@@ -74,7 +67,7 @@ static bool find_holder(const struct lock_record *r, struct lock_loss *ret)
         ret->holder = LOSER_MOUNT;
         return r->ttl_ms == 0;
     }
-    if (r->pid != 0 || !starts_with(r->texts[RECORD_OWNER], HTTP_PREFIX)) {
+    if (r->pid != 0 || !bytes_has_prefix(r->texts[RECORD_OWNER], LOCK_HTTP_PREFIX)) {
         ret->holder = LOSER_RUN;
         return r->ttl_ms == 0 || r->job != LOCK_JOB_NONE;
     }
@@ -87,9 +80,8 @@ static bool find_holder(const struct lock_record *r, struct lock_loss *ret)
  * and the note of `holdfast run`, and a delayed renewal that has undone LOCK_HANDOVER_FINISH. */
 static bool is_left(const struct node_losses *l, const struct lock_record *r)
 {
-    return r->handover == LOCK_HANDOVER_DETACH || r->handover == LOCK_HANDOVER_FINISH ||
-           l->finished[r->token % NODE_LOSSES_CACHE] == r->token ||
-           (r->job == LOCK_JOB_SCHEDULED && starts_with(r->texts[RECORD_NOTE], RUN_NOTE_ENDED));
+    return lock_lease_is_left(r->job, r->handover, r->texts[RECORD_NOTE]) ||
+           l->finished[r->token % NODE_LOSSES_CACHE] == r->token;
 }
 
 static void

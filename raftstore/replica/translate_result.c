@@ -11,7 +11,7 @@
 #define NUMBER_BYTES_MAX 11u
 #define HEAD_BYTES_MAX   (2u * NUMBER_BYTES_MAX) /* Frame id, plus tag and length of the Result. */
 /* Maximum encoded size of a Result, excluding the contents of its byte fields and its tokens. */
-#define RESULT_BYTES_MAX (21u * NUMBER_BYTES_MAX)
+#define RESULT_BYTES_MAX (22u * NUMBER_BYTES_MAX)
 
 static uint8_t *put_number(uint8_t *p, unsigned field, uint64_t value)
 {
@@ -67,6 +67,7 @@ static uint8_t *put_result(uint8_t *p, const struct lock_result *r, uint64_t ind
     p = put_number(p, 17, r->grant);
     p = put_tokens(p, 18, r);
     p = put_number(p, 19, r->cursor);
+    p = put_number(p, 20, r->broken_index);
     return put_number(p, 100, r->exceeded.by_memory);
 }
 

@@ -45,7 +45,8 @@ static uint64_t release_work(const struct path_node *n, const struct lock_comman
 /* Return the work that depends on the state of the command's first path. */
 static uint64_t target_work(const struct lock_table *t, const struct lock_command *c)
 {
-    bool releases = c->op == LOCK_OP_RELEASE || c->op == LOCK_OP_BREAK || c->op == LOCK_OP_CONVERT;
+    bool releases = c->op == LOCK_OP_RELEASE || c->op == LOCK_OP_BREAK ||
+                    c->op == LOCK_OP_CONVERT || c->op == LOCK_OP_CONFIRM_STOP;
     bool searches = c->wait_ms != 0 && c->agent != 0;
     if (c->n_paths == 0 || !(releases || searches || c->op == LOCK_OP_RENAME))
         return 0;

@@ -131,8 +131,8 @@ static int in_result(struct lock_table *t, const struct lock_row *row)
 {
     struct session *s = session_find(t, row->result.session_id);
     unsigned code = row->result.result.code;
-    if (s == NULL || row->result.seq <= s->ack_seq ||
-        (code > LOCK_TOO_BIG && code != LOCK_WAITING) || result_find(s, row->result.seq) != NULL)
+    if (s == NULL || row->result.seq <= s->ack_seq || code == LOCK_EARLY || code > LOCK_IS_LINK ||
+        result_find(s, row->result.seq) != NULL)
         return -EINVAL;
     if (session_is_wait_lease(s) ? row->result.seq >= t->next_queue_number
                                  : s->n_kept >= LOCK_RESULTS_MAX)

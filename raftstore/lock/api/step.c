@@ -158,7 +158,7 @@ static enum lock_code run_meta(struct op *o)
     }
 }
 
-/* Describe the sender of a BREAK.  The result is valid until the next step. */
+/* Describe the sender of a BREAK or RELEASE.  The result is valid until the next step. */
 static struct bytes describe_requester(const struct op *o)
 {
     bool is_user = o->c->names.user.size > 0;
@@ -191,6 +191,35 @@ static enum lock_code run_break(struct op *o)
     return code;
 }
 
+/* Run a RELEASE, and name its sender in the history unless that may be the holder.  The same user
+ * on the same host may have acquired an API lease with another process. */
+static enum lock_code run_release(struct op *o)
+{
+    size_t first = o->t->n_hold_records;
+    enum lock_code code = op_release(o);
+    for (size_t i = first; (o->c->flags & LOCK_F_IDLE) != 0 && i < o->t->n_hold_records; i++) {
+        struct lock_record *r = &o->t->hold_records[i];
+        if (r->kind != LOCK_KIND_API || r->uid != o->c->uid || r->job != LOCK_JOB_NONE ||
+            bytes_has_prefix(r->texts[RECORD_OWNER], LOCK_HTTP_PREFIX) ||
+            !bytes_equal(r->texts[RECORD_HOST], bytes_of(o->s->host, o->s->host_size)))
+            r->texts[RECORD_BROKEN_BY] = describe_requester(o);
+    }
+    return code;
+}
+
+/* Refuse a command that would create, change or end a stop hold.  A BREAK has its own rules. */
+static enum lock_code guard_stop_holds(const struct op *o)
+{
+    const struct lock_command *c = o->c;
+    if (o->t->level < LOCK_LEVEL_STOPS || c->op == LOCK_OP_BREAK)
+        return LOCK_OK;
+    if (c->handover == LOCK_HANDOVER_STOP || bytes_has_prefix(c->owner, LOCK_STOP_PREFIX))
+        return LOCK_INVALID;
+    if (c->token == 0 || !hold_is_stop(tokens_find(&o->t->tokens, c->token)))
+        return LOCK_OK;
+    return c->op == LOCK_OP_RELEASE ? LOCK_IN_USE : LOCK_NOT_OWNER;
+}
+
 static enum lock_code run_with_receipt(struct op *o, enum lock_code (*handler)(struct op *o))
 {
     const struct lock_command *c = o->unresolved;
@@ -216,7 +245,9 @@ static enum lock_code run(struct op *o)
     struct lock_holder sender = holder_of_command(o->c);
     if (o->c->subject.size > LOCK_SUBJECT_BYTES_MAX || !holder_valid(&sender, o->t->level))
         return LOCK_INVALID;
-    enum lock_code code = preconditions_check(o);
+    enum lock_code code = guard_stop_holds(o);
+    if (code == LOCK_OK)
+        code = preconditions_check(o);
     if (code != LOCK_OK)
         return code;
     /* acquire() evicts by itself, because a pool runs it only for the locks that it tries. */
@@ -233,9 +264,13 @@ static enum lock_code run(struct op *o)
     case LOCK_OP_RENEW:
         if (o->c->handover == LOCK_HANDOVER_FINISH)
             return run_with_receipt(o, op_handover);
-        return o->c->handover != LOCK_HANDOVER_NONE ? op_handover(o) : op_renew(o);
+        if (o->c->handover == LOCK_HANDOVER_NONE || o->c->handover == LOCK_HANDOVER_KEEP)
+            return op_renew(o);
+        return op_handover(o);
     case LOCK_OP_RELEASE:
-        return run_with_receipt(o, op_release);
+        return run_with_receipt(o, run_release);
+    case LOCK_OP_CONFIRM_STOP:
+        return op_confirm_stop(o);
     case LOCK_OP_CONVERT:
         return op_convert(o);
     case LOCK_OP_NOTE:

@@ -88,6 +88,14 @@ static enum lock_code fail_at(const struct op *o, unsigned i, enum lock_code cod
     return code;
 }
 
+/* Return true for a request by name for a symbolic link that is not itself a lock. */
+static bool names_link(const struct op *o, const struct path_node *n)
+{
+    const struct file_name *name = n != NULL ? node_name_of_file(n) : NULL;
+    return o->t->level >= LOCK_LEVEL_STOPS && o->c->kind == LOCK_KIND_API && name != NULL &&
+           name->file->is_symlink && name->hold_token == 0;
+}
+
 /* Look up all paths of a command and return the first error.  For a directory, the result is the
  * lock on the directory's path. */
 static enum lock_code
@@ -101,6 +109,8 @@ find_places(const struct op *o, struct place *places, struct path_node **nodes)
         nodes[i] = node_lock(places[i].node);
         if (nodes[i] == NULL && places[i].node != NULL)
             return fail_at(o, i, LOCK_IS_DIR);
+        if (names_link(o, places[i].node))
+            return fail_at(o, i, LOCK_IS_LINK);
         places[i].node = nodes[i];
         if (kind_makes(o->c->kind) && nodes[i] == NULL && place_is_abandoned(&places[i]))
             return LOCK_NO_PARENT;

@@ -1,4 +1,4 @@
-/* Commands on existing holds: RELEASE, RENEW, CONVERT, NOTE and BREAK. */
+/* Commands on existing holds: RELEASE, RENEW, CONVERT and NOTE. */
 #include "raftstore/lock/layer_command.h"
 
 #include <stdlib.h>
@@ -33,6 +33,9 @@ find_lock(const struct op *o, struct path_node **ret_node, struct hold **ret_nam
     }
     if (n == NULL || n->holds == NULL ||
         (!old_shows_lapsed_holds(o->t) && node_count_live_holds(n) == 0))
+        return LOCK_NOT_HELD;
+    /* To its former holder, a lock that only waits for it to stop has no holder. */
+    if (h == NULL && n->holds->token == n->holds->prev->token && hold_is_stop(n->holds))
         return LOCK_NOT_HELD;
     *ret_node = n;
     *ret_named = h;
@@ -106,6 +109,8 @@ enum lock_code op_renew(struct op *o)
             hold_renew(o->t, hold_claim_again(o->t, piece), ttl_ms, mtime_ns, o->s->id, no_less);
         if (renewal_pins(o, piece))
             lease_pin(o->t, piece);
+        if (o->c->handover == LOCK_HANDOVER_KEEP)
+            piece = hold_set_handover(o->t, piece, LOCK_HANDOVER_KEEP);
         first = first == NULL ? piece : first;
     }
     h = first;
@@ -122,8 +127,7 @@ enum lock_code op_renew(struct op *o)
     return LOCK_OK;
 }
 
-/* Collect the holds that a RELEASE or BREAK affects in t->own. */
-static enum lock_code collect(struct op *o, bool posix_only)
+enum lock_code collect_own(struct op *o, bool posix_only)
 {
     struct lock_table *t = o->t;
     const struct lock_command *c = o->c;
@@ -188,6 +192,16 @@ static void unlink_leased_link(const struct op *o, const struct hold *h)
         file_name_bind(o->t, name, h->token);
 }
 
+/* Return true if the RELEASE would end a hold under which another client works. */
+static bool ends_work(const struct op *o, const struct hold *h)
+{
+    const struct session *s = hold_session(h);
+    struct lock_holder holder = hold_holder(h);
+    bool is_foreign = (o->c->flags & LOCK_F_IDLE) != 0 || (s != NULL && s != o->s);
+    return o->t->level >= LOCK_LEVEL_STOPS && is_foreign && !hold_is_lapsed(h) &&
+           lock_hold_is_in_use(&holder, h->ttl_ms, hold_owner(h), hold_note(h));
+}
+
 enum lock_code op_release(struct op *o)
 {
     struct lock_table *t = o->t;
@@ -195,7 +209,7 @@ enum lock_code op_release(struct op *o)
     if (c->start > c->end || (unsigned)c->kind > LOCK_KIND_DIRECTORY)
         return LOCK_INVALID;
     bool posix = kind_is_posix(c->kind);
-    enum lock_code code = collect(o, posix && c->token == 0);
+    enum lock_code code = collect_own(o, posix && c->token == 0);
     if ((code == LOCK_NOT_HELD || code == LOCK_NOT_OWNER) && posix && c->token == 0)
         return LOCK_OK; /* POSIX: unlocking an unlocked range succeeds. */
     if (code != LOCK_OK)
@@ -204,6 +218,8 @@ enum lock_code op_release(struct op *o)
         if ((hold_limit(t->own[i]) != 0 || node_is_tree_lock(t->own[i]->node)) &&
             (c->start != 0 || c->end != LOCK_RANGE_END))
             return LOCK_INVALID; /* Semaphore slots and tree locks cannot be split. */
+        if (ends_work(o, t->own[i]))
+            return LOCK_IN_USE;
     }
     if (t->own[0]->node->name_size == 0 && removes_full_directory(o))
         return LOCK_NOT_EMPTY;
@@ -224,23 +240,6 @@ enum lock_code op_release(struct op *o)
             file_emit_effect(t, LOCK_EFFECT_FILE, left);
     }
     return LOCK_OK;
-}
-
-enum lock_code op_break(struct op *o)
-{
-    struct lock_command whole = *o->c;
-    struct op all = *o;
-    if (o->c->token == 0)
-        return LOCK_INVALID;
-    whole.start = 0;
-    whole.end = LOCK_RANGE_END;
-    all.c = &whole;
-    enum lock_code code = collect(&all, false);
-    for (size_t i = 0; i < o->t->n_own && code == LOCK_OK; i++) {
-        preconditions_note_break(o->t, o->t->own[i]);
-        hold_end_now(o->t, o->t->own[i], LOCK_BROKEN);
-    }
-    return code;
 }
 
 enum lock_code op_note(struct op *o)

@@ -161,7 +161,8 @@ static void set_path(struct resolver *r, unsigned i, struct bytes path)
 static bool acts_on_lock(enum lock_op op)
 {
     return op == LOCK_OP_ACQUIRE || op == LOCK_OP_RELEASE || op == LOCK_OP_RENEW ||
-           op == LOCK_OP_CONVERT || op == LOCK_OP_NOTE || op == LOCK_OP_BREAK;
+           op == LOCK_OP_CONVERT || op == LOCK_OP_NOTE || op == LOCK_OP_BREAK ||
+           op == LOCK_OP_CONFIRM_STOP;
 }
 
 static enum lock_code resolve_first_path(struct resolver *r)

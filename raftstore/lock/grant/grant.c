@@ -214,17 +214,24 @@ struct hold *hold_renew(struct lock_table *t,
     return h;
 }
 
+struct hold *hold_set_handover(struct lock_table *t, struct hold *h, enum lock_handover handover)
+{
+    struct lock_holder holder = hold_holder(h);
+    if (holder.handover == handover)
+        return h;
+    holder.handover = handover;
+    struct hold *d = hold_dup_for(h, &holder);
+    hold_replace(t, h, d);
+    return d;
+}
+
 /* Record that a process relies on a detached or finished lease again (handover.c).
  * Return: the hold, which may have been reallocated. */
 struct hold *hold_claim_again(struct lock_table *t, struct hold *h)
 {
-    struct lock_holder holder = hold_holder(h);
-    if (holder.handover != LOCK_HANDOVER_DETACH && holder.handover != LOCK_HANDOVER_FINISH)
-        return h;
-    holder.handover = LOCK_HANDOVER_NONE;
-    struct hold *d = hold_dup_for(h, &holder);
-    hold_replace(t, h, d);
-    return d;
+    uint32_t handover = hold_holder(h).handover;
+    bool is_left = handover == LOCK_HANDOVER_DETACH || handover == LOCK_HANDOVER_FINISH;
+    return is_left ? hold_set_handover(t, h, LOCK_HANDOVER_NONE) : h;
 }
 
 /* Store the note of a request that renews or upgrades an API hold, unless the note is empty.

@@ -326,6 +326,12 @@ enum lock_code op_session_keepalive(struct op *o)
         set_lapsed(t, s, false);
         covered_lapsed(t, s, false);
     }
+    if (t->level >= LOCK_LEVEL_STOPS) {
+        /* The TTL never shrinks, because the client may rely on a response that has the old one. */
+        if (o->c->ttl_ms > s->ttl_ms && o->c->ttl_ms <= LOCK_TTL_MS_MAX)
+            s->ttl_ms = o->c->ttl_ms;
+        o->r->broken_index = s->broken_index;
+    }
     s->deadline_ns = time_after_ms(t->stamp_ns, s->ttl_ms);
     if (resumed)
         heap_add(t, HEAP_SESSION, s);
@@ -355,6 +361,12 @@ enum lock_code op_session_break(struct op *o)
         return LOCK_INVALID;
     if (s == NULL)
         return LOCK_NOT_FOUND;
+    struct stop_holds stops = {0};
+    for (const struct hold *h = s->holds; h != NULL; h = hold_extra(h)->session_next) {
+        progress_step(o->t->progress);
+        stop_holds_prepare(o, h, &stops);
+    }
     end_with(o->t, s, LOCK_BROKEN);
+    stop_holds_grant(o, &stops);
     return LOCK_OK;
 }

@@ -14,7 +14,7 @@ const struct holder_field holder_fields[] = {
     {"user_name", LOCK_LEVEL_NAMES, HOLDER_TEXT, LOCK_NAME_BYTES_MAX, MEMBER(names.user)},
     {"program", LOCK_LEVEL_NAMES, HOLDER_TEXT, LOCK_NAME_BYTES_MAX, MEMBER(names.program)},
     {"job", LOCK_LEVEL_JOBS, HOLDER_NUMBER, LOCK_JOB_SCHEDULED, MEMBER(job)},
-    {"handover", LOCK_LEVEL_JOBS, HOLDER_NUMBER, LOCK_HANDOVER_FINISH, MEMBER(handover)},
+    {"handover", LOCK_LEVEL_JOBS, HOLDER_NUMBER, LOCK_HANDOVER_STOP, MEMBER(handover)},
     {"adopter", LOCK_LEVEL_JOBS, HOLDER_TEXT, LOCK_OWNER_BYTES_MAX, MEMBER(adopter)},
     {0},
 };
@@ -56,7 +56,26 @@ bool holder_valid(const struct lock_holder *h, uint32_t level)
         if (magnitude(h, f) > (level >= f->level ? f->max : 0))
             return false;
     }
-    return true;
+    return h->handover <= LOCK_HANDOVER_FINISH || level >= LOCK_LEVEL_STOPS;
+}
+
+uint64_t holder_broken_token(const struct lock_holder *h)
+{
+    uint64_t token = 0;
+    for (size_t i = 0; h->handover == LOCK_HANDOVER_STOP && i < h->adopter.size; i++)
+        token = token * 10 + (uint8_t)(((const uint8_t *)h->adopter.data)[i] - '0');
+    return token;
+}
+
+bool lock_hold_is_in_use(const struct lock_holder *h,
+                         uint64_t ttl_ms,
+                         struct bytes owner,
+                         struct bytes note)
+{
+    if (ttl_ms == 0 || h->handover == LOCK_HANDOVER_KEEP || h->handover == LOCK_HANDOVER_STOP)
+        return true;
+    return (h->job != LOCK_JOB_NONE || bytes_has_prefix(owner, LOCK_HTTP_PREFIX)) &&
+           !lock_lease_is_left(h->job, h->handover, note);
 }
 
 /* A packed text begins with a one-byte size. */

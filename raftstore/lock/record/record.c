@@ -96,7 +96,7 @@ bool lock_describe(const struct lock_table *t,
                    struct lock_record *ret)
 {
     const struct hold *h = tokens_find(&t->tokens, token_canonical(t, token));
-    if (h == NULL || hold_is_hidden(t, h) || h->node->parent == t->removed)
+    if (h == NULL || hold_is_hidden(t, h) || h->node->parent == t->removed || hold_is_stop(h))
         return false;
     describe(t, h, room, ret);
     return true;
@@ -155,7 +155,7 @@ void record_wait(struct lock_table *t, const struct waiter *w)
 void record_hold(struct lock_table *t, const struct hold *h, enum lock_ending ending)
 {
     struct lock_record_room room;
-    if (t->mute || h->node->parent == t->removed)
+    if (t->mute || h->node->parent == t->removed || hold_is_stop(h))
         return;
     struct lock_record r;
     describe(t, h, &room, &r);

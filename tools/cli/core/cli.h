@@ -51,7 +51,6 @@ enum cli_exit {
 #define CLI_DEFAULT_MOUNT  "/locks"
 
 /* The common options of the command line, and the connection to the cluster. */
-#define CLI_NOTE_ENDED "ended with status " /* Begins the note of a lease that --at-least keeps. */
 
 struct cli {
     uv_loop_t loop;

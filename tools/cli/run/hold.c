@@ -411,7 +411,7 @@ static void leave_note(struct run *r, int exit_code)
 {
     char note[LOCK_NOTE_BYTES_MAX + 1];
     Hf__Command command = HF__COMMAND__INIT;
-    (void)snprintf(note, sizeof note, CLI_NOTE_ENDED "%d, kept by --at-least: %s", exit_code,
+    (void)snprintf(note, sizeof note, LOCK_NOTE_ENDED "%d, kept by --at-least: %s", exit_code,
                    run_note(r));
     command.op = LOCK_OP_NOTE;
     command.note = pack_binary(bytes_str(note));

@@ -31,9 +31,8 @@ struct leaving_role {
 /* Return true for a lease that only keeps other hosts from repeating a job.  It needs no renewal. */
 static bool is_finished(const Hf__Hold *h)
 {
-    size_t n = strlen(CLI_NOTE_ENDED);
-    return h->is_finished || (!h->session_bound && h->kind == LOCK_KIND_API && h->note.len > n &&
-                              memcmp(h->note.data, CLI_NOTE_ENDED, n) == 0);
+    return h->is_finished || (!h->session_bound && h->kind == LOCK_KIND_API &&
+                              bytes_has_prefix(pack_bytes(h->note), LOCK_NOTE_ENDED));
 }
 
 static void count_holds(void *arg, const Hf__Node *node)

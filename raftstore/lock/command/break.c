@@ -1,0 +1,112 @@
+/* BREAK of a hold, and CONFIRM_STOP.  grant/stop_hold.c explains how a broken lock is withheld. */
+#include "raftstore/lock/layer_command.h"
+
+static uint64_t broken_token(const struct hold *h)
+{
+    struct lock_holder holder = hold_holder(h);
+    return holder_broken_token(&holder);
+}
+
+static struct path_node *lock_of_command(const struct op *o)
+{
+    bool is_valid = o->c->n_paths >= 1 && path_valid(o->t, o->c->paths[0]);
+    return is_valid ? node_lock(node_at(o->t, o->c->paths[0])) : NULL;
+}
+
+/* End the stop holds in t->own. */
+static void end_collected(struct lock_table *t)
+{
+    for (size_t i = 0; i < t->n_own; i++)
+        hold_end_now(t, t->own[i], LOCK_RELEASED);
+}
+
+/* Collect the stop holds that have replaced the hold with the command's token. */
+static bool collect_replacements(const struct op *o)
+{
+    const struct path_node *n = lock_of_command(o);
+    o->t->n_own = 0;
+    for (struct hold *h = n != NULL ? n->holds : NULL; h != NULL; h = h->next) {
+        if (broken_token(h) == o->c->token)
+            (void)own_add(o->t, h); /* own_add() always returns true. */
+    }
+    return o->t->n_own > 0;
+}
+
+static bool is_compatible(void *arg, struct hold *other)
+{
+    const struct hold *h = arg;
+    return other->token == h->token || (!other->exclusive && !h->exclusive);
+}
+
+/* Return true if the hold's stop hold would conflict with another hold of the same owner, such as a
+ * tree lock above it. */
+static bool overlaps_own(struct hold *h)
+{
+    char owner[LOCK_OWNER_BYTES_MAX];
+    struct claim claim = hold_claim(h);
+    claim.owner = stop_hold_owner(hold_owner(h), owner);
+    return tree_lock_conflicts(h->node, &claim) ||
+           !own_visit(h->node, hold_owner(h), claim.start, claim.end, is_compatible, h);
+}
+
+static enum lock_code break_collected(const struct op *o)
+{
+    struct lock_table *t = o->t;
+    struct stop_holds stops = {0};
+    for (size_t i = 0; i < t->n_own; i++) {
+        if (stop_hold_is_needed(o, t->own[i]) && overlaps_own(t->own[i]))
+            return LOCK_CONFLICT;
+    }
+    for (size_t i = 0; i < t->n_own; i++)
+        stop_holds_prepare(o, t->own[i], &stops);
+    for (size_t i = 0; i < t->n_own; i++) {
+        preconditions_note_break(t, t->own[i]);
+        hold_end_now(t, t->own[i], LOCK_BROKEN);
+    }
+    stop_holds_grant(o, &stops);
+    return LOCK_OK;
+}
+
+enum lock_code op_break(struct op *o)
+{
+    struct lock_command whole = *o->c;
+    struct op all = *o;
+    if (o->c->token == 0)
+        return LOCK_INVALID;
+    whole.start = 0;
+    whole.end = LOCK_RANGE_END;
+    all.c = &whole;
+    enum lock_code code = collect_own(&all, false);
+    if (code == LOCK_OK && !hold_is_stop(o->t->own[0]))
+        return break_collected(o);
+    if (code != LOCK_OK && !collect_replacements(o))
+        return code;
+    if ((o->c->flags & LOCK_F_NOW) != 0)
+        end_collected(o->t);
+    else
+        o->r->ttl_ms = stop_hold_remaining_ms(o->t, o->t->own[0]);
+    return LOCK_OK;
+}
+
+enum lock_code op_confirm_stop(struct op *o)
+{
+    struct lock_table *t = o->t;
+    const struct lock_command *c = o->c;
+    char owner[LOCK_OWNER_BYTES_MAX];
+    if (t->level < LOCK_LEVEL_STOPS || !owner_valid(c->owner))
+        return LOCK_INVALID;
+    struct path_node *lock = lock_of_command(o);
+    if (lock == NULL)
+        return LOCK_NOT_HELD;
+    own_collect(t, lock, stop_hold_owner(c->owner, owner), 0, LOCK_RANGE_END);
+    size_t n = 0;
+    for (size_t i = 0; i < t->n_own; i++) {
+        struct hold *h = t->own[i];
+        if (hold_is_stop(h) && (c->token == 0 || c->token == broken_token(h)) &&
+            (c->uid == 0 || c->uid == h->uid))
+            t->own[n++] = h;
+    }
+    t->n_own = n;
+    end_collected(t);
+    return n > 0 ? LOCK_OK : LOCK_NOT_HELD;
+}
