@@ -19,7 +19,12 @@ struct wire_origin wire_hold_origin(const Hf__Hold *h)
         const uint8_t *slash = memchr(h->owner.data, '/', h->owner.len);
         host = bytes_of(h->owner.data, slash != NULL ? (size_t)(slash - h->owner.data) : 0);
     }
-    return (struct wire_origin){host, is_http(h->kind, h->owner, h->pid != 0 || h->user.len > 0)};
+    ProtobufCBinaryData owner = h->owner;
+    if (h->broken_token != 0 && bytes_has_prefix(pack_bytes(owner), LOCK_STOP_PREFIX)) {
+        owner.data += strlen(LOCK_STOP_PREFIX);
+        owner.len -= strlen(LOCK_STOP_PREFIX);
+    }
+    return (struct wire_origin){host, is_http(h->kind, owner, h->pid != 0 || h->user.len > 0)};
 }
 
 struct wire_origin wire_waiter_origin(const Hf__Waiter *w)

@@ -7,10 +7,10 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #define ROWS_MAX     100u /* Holds that the table shows. */
 #define INFLIGHT_MAX 256u /* Enough to share log entries, and too few to delay other clients. */
-#define HTTP_PREFIX  "http/"
 
 struct selected_hold {
     char *path; /* Owned. */
@@ -20,6 +20,8 @@ struct selected_hold {
 struct break_selection {
     const char *name; /* The host or user. */
     bool is_user;
+    bool now; /* Do not wait for the holders to stop. */
+    uint64_t free_in_ms;
     struct selected_hold *holds;
     size_t n, n_alloc;
     json_t *list; /* With --json, for each hold: "path", "token" and "owner"; otherwise NULL. */
@@ -52,7 +54,7 @@ static bool owner_starts_with(const Hf__Hold *h, struct bytes prefix, uint8_t se
 static enum match match_inferred_user(const Hf__Hold *h, const char *user)
 {
     struct wire_origin origin = wire_hold_origin(h);
-    if (origin.is_gateway && !owner_starts_with(h, bytes_str(HTTP_PREFIX), '/'))
+    if (origin.is_gateway && !owner_starts_with(h, bytes_str(LOCK_HTTP_PREFIX), '/'))
         return owner_starts_with(h, bytes_str(user), '/') ? MATCH_YES : MATCH_NO;
     AUTO_FREE char *host = pack_text(pack_binary(origin.host));
     AUTO_FREE char *name = xasprintf("%s:%u", host, h->uid);
@@ -142,6 +144,7 @@ static int select_holds(struct cli *cli, struct break_selection *s)
 struct breaking {
     size_t n_inflight;
     size_t n_done;
+    uint64_t free_in_ms; /* The longest of the results. */
     bool has_response;
     bool has_failed;
     struct cli_result failure; /* The first one. */
@@ -156,18 +159,19 @@ static void on_broken(void *arg, const struct client_result *r)
     if (r->status == 0 && (r->result->code == LOCK_OK || r->result->code == LOCK_NOT_HELD ||
                            r->result->code == LOCK_NOT_OWNER)) {
         b->n_done++;
+        b->free_in_ms = MAX(b->free_in_ms, r->result->ttl_ms);
     } else if (!b->has_failed) {
         b->has_failed = true;
         cli_result_set(&b->failure, r);
     }
 }
 
-static void send_break(struct cli *cli, const struct selected_hold *hold, struct breaking *b)
+static void
+send_break(struct cli *cli, const struct selected_hold *hold, bool now, struct breaking *b)
 {
-    Hf__Command command = HF__COMMAND__INIT;
+    Hf__Command command;
     ProtobufCBinaryData path = pack_binary(bytes_str(hold->path));
-    command.op = LOCK_OP_BREAK;
-    cli_set_names(&command, "");
+    break_command_init(cli, now, &command);
     command.token = hold->token;
     command.paths = &path;
     command.n_paths = 1;
@@ -180,15 +184,12 @@ static void send_break(struct cli *cli, const struct selected_hold *hold, struct
 static int
 report_failure(struct cli *cli, const struct break_selection *s, const struct breaking *b)
 {
-    const struct cli_result *r = &b->failure;
     if (!b->has_failed)
         return cli_fail_status(cli, cli->interrupted ? -EINTR : -ETIMEDOUT, "break", "");
-    if (r->status != 0)
-        return cli_fail_status(cli, r->status == -EPERM ? -EACCES : r->status, "break", r->text);
-    return cli_fail_code(r, "break", s->name);
+    return break_fail(cli, &b->failure, s->name);
 }
 
-static int break_all(struct cli *cli, const struct break_selection *s)
+static int break_all(struct cli *cli, struct break_selection *s)
 {
     struct breaking b = {0};
     size_t n_sent = 0;
@@ -196,9 +197,10 @@ static int break_all(struct cli *cli, const struct break_selection *s)
     do {
         /* The first request goes alone, so that an unauthorized caller sends only one. */
         while (n_sent < s->n && !b.has_failed && b.n_inflight < (b.n_done > 0 ? INFLIGHT_MAX : 1))
-            send_break(cli, &s->holds[n_sent++], &b);
+            send_break(cli, &s->holds[n_sent++], s->now, &b);
         b.has_response = false;
     } while (b.n_inflight > 0 && cli_run(cli, &b.has_response));
+    s->free_in_ms = b.free_in_ms;
     if (b.n_done == s->n)
         return EXIT_DONE;
     int code = report_failure(cli, s, &b);
@@ -215,9 +217,9 @@ static int confirm(const struct break_selection *s)
     (void)fflush(stdout);
     if (s->has_session)
         (void)fprintf(stderr, "%s has an open session, so it may still be running.\n", s->name);
-    (void)fprintf(stderr,
-                  "A broken lock is free at once, even if its holder still runs.\n"
-                  "To break %zu hold%s of %s, type 'yes': ",
+    (void)fprintf(stderr, "%s\nTo break %zu hold%s of %s, type 'yes': ",
+                  s->now ? "With --now, a lock is free immediately, even if its holder still runs."
+                         : "The holders lose their locks, and their jobs are stopped.",
                   s->n, s->n == 1 ? "" : "s", s->name);
     if (fgets(answer, sizeof answer, stdin) == NULL)
         (void)fprintf(stderr, "\n");
@@ -240,14 +242,16 @@ static int list_and_break(struct cli *cli, bool is_confirmed, struct break_selec
     if (!is_confirmed)
         RETURN_IF_FAILED(confirm(s));
     RETURN_IF_FAILED(break_all(cli, s));
-    return cli->json ? print_json(json_pack("{s:O}", "holds", s->list)) : EXIT_DONE;
+    return break_report(cli, s->now, "the locks", s->free_in_ms,
+                        json_pack("{s:O?}", "holds", s->list));
 }
 
 static int check_user(const char *name)
 {
     const char *colon = strrchr(name, ':');
     uint64_t uid;
-    if (strncmp(name, HTTP_PREFIX, strlen(HTTP_PREFIX)) == 0 && name[strlen(HTTP_PREFIX)] != '\0')
+    if (strncmp(name, LOCK_HTTP_PREFIX, strlen(LOCK_HTTP_PREFIX)) == 0 &&
+        name[strlen(LOCK_HTTP_PREFIX)] != '\0')
         return EXIT_DONE;
     if (colon != NULL && colon != name && text_number(colon + 1, &uid) == 0)
         return EXIT_DONE;
@@ -261,7 +265,7 @@ static int check_user(const char *name)
 int cli_break_many(struct cli *cli, const struct cli_lock_options *opt)
 {
     static const char *const heading[] = {"PATH", "TOKEN", "SINCE", "OWNER"};
-    struct break_selection s = {.is_user = opt->user != NULL};
+    struct break_selection s = {.is_user = opt->user != NULL, .now = opt->now};
     s.name = s.is_user ? opt->user : opt->host;
     if (s.is_user)
         RETURN_IF_FAILED(check_user(s.name));

@@ -1,6 +1,6 @@
-/* The subcommands that change a hold: acquire, renew, release and break.
+/* The subcommands that change a hold: acquire, renew and release.
  *
- * With --any, the first three take the same pool and count.  `acquire` sends one request.  `renew`
+ * With --any, they take the same pool and count.  `acquire` sends one request.  `renew`
  * and `release` try each lock of the pool, so a script need not remember which it was granted. */
 #include "raftstore/base/json_set.h"
 #include "raftstore/client/session_retry.h"
@@ -192,11 +192,10 @@ static int print_leases(const struct cli *cli,
     return EXIT_DONE;
 }
 
-static int
-print_done(const char *key, const struct targets *t, const struct cli_grant *done, bool is_pool)
+static int print_released(const struct targets *t, const struct cli_grant *done, bool is_pool)
 {
-    json_t *o =
-        json_pack("{s:o, s:b}", "path", text_json(bytes_str(t->paths[done->index[0]])), key, 1);
+    json_t *o = json_pack("{s:o, s:b}", "path", text_json(bytes_str(t->paths[done->index[0]])),
+                          "released", 1);
     if (is_pool) {
         json_t *paths = json_array();
         for (unsigned i = 0; i < done->n; i++)
@@ -338,7 +337,7 @@ check_n_held(const struct cli_lock_options *opt, const char *what, bool exact, u
     return EXIT_DONE;
 }
 
-/* Send a renew, release or break for each path.  In a pool, locks of other owners are skipped.
+/* Send a renew or release for each path.  In a pool, locks of other owners are skipped.
  *
  * @ret: lists the affected locks, and has the TTL and deadline of the one that expires first. */
 static int send_for_each(struct cli *cli,
@@ -372,6 +371,40 @@ static int send_for_each(struct cli *cli,
     return check_n_held(opt, what, command->op == LOCK_OP_RENEW, n_held);
 }
 
+struct in_use_check {
+    const struct cli_lock_options *opt;
+    bool is_in_use;
+};
+
+static void on_shown(void *arg, const struct client_reply *reply)
+{
+    struct in_use_check *check = arg;
+    const Hf__QueryReply *q = reply->query;
+    for (size_t i = 0; q != NULL && q->n_nodes > 0 && i < q->nodes[0]->n_holds; i++) {
+        const Hf__Hold *h = q->nodes[0]->holds[i];
+        uint64_t token = check->opt->token;
+        bool is_named = token == 0 || token == h->token || token == h->fencing_token;
+        check->is_in_use |= is_named && (h->is_in_use || h->session_bound);
+    }
+}
+
+/* Check the condition of LOCK_F_IDLE for a cluster that is too old to check it. */
+static int check_idle(struct cli *cli, const struct cli_lock_options *opt, const struct targets *t)
+{
+    for (unsigned i = 0; i < t->n; i++) {
+        struct in_use_check check = {opt, false};
+        Hf__Query query = HF__QUERY__INIT;
+        query.what = HF__QUERY__WHAT__SHOW;
+        query.path = pack_binary(bytes_str(t->paths[i]));
+        query.own = opt->owner != NULL;
+        query.owner = pack_binary(bytes_str(opt->owner != NULL ? opt->owner : ""));
+        (void)cli_query(cli, &query, on_shown, &check); /* The release reports any failure. */
+        if (check.is_in_use)
+            return cli_fail_code(&(struct cli_result){.code = LOCK_IN_USE}, "release", t->paths[i]);
+    }
+    return EXIT_DONE;
+}
+
 static int renew_or_release(
     struct cli *cli, const struct cli_lock_options *opt, bool renews, int n, char **words)
 {
@@ -391,11 +424,18 @@ static int renew_or_release(
     command.token = opt->token;
     command.ttl_ms = opt->ttl_ms;
     RETURN_IF_FAILED(targets_connect(cli, opt, what, n, words, &t));
+    if (!renews && client_level(cli->client) < LOCK_LEVEL_STOPS) {
+        RETURN_IF_FAILED(check_idle(cli, opt, &t));
+    } else if (!renews) {
+        command.flags = LOCK_F_IDLE;
+        command.uid = (uint32_t)getuid();
+        cli_set_names(&command, "");
+    }
     RETURN_IF_FAILED(send_for_each(cli, opt, what, &command, &t, &r));
     if (renews)
         return too_late(&r) ? fail_too_late(what, &t, &r.grant) : print_leases(cli, &t, &r, opt);
     if (cli->json)
-        return print_done("released", &t, &r.grant, opt->any);
+        return print_released(&t, &r.grant, opt->any);
     return EXIT_DONE;
 }
 
@@ -409,73 +449,10 @@ int cli_release(struct cli *cli, const struct cli_options *options, int n, char 
     return renew_or_release(cli, &options->lock, false, n, words);
 }
 
-static int break_session(struct cli *cli, uint64_t id)
+int cli_lock_connect(struct cli *cli, const char *what, char *word, char **ret_path)
 {
-    Hf__Command command = HF__COMMAND__INIT;
-    struct cli_result r;
-    RETURN_IF_FAILED(cli_connect(cli, true));
-    command.op = LOCK_OP_BREAK;
-    cli_set_names(&command, "");
-    command.target_session = id;
-    cli_command(cli, &command, &r);
-    if (r.status != 0)
-        return cli_fail_status(cli, r.status == -EPERM ? -EACCES : r.status, "break", r.text);
-    if (r.code == LOCK_NOT_FOUND)
-        return cli_fail(EXIT_REFUSED,
-                        "break: session %llu does not exist; the file .holdfast/sessions of a "
-                        "mount lists the sessions",
-                        (unsigned long long)id);
-    if (r.code != LOCK_OK)
-        return cli_fail_code(&r, "break", "--session");
-    return cli->json ? print_json(json_pack("{s:b}", "broken", 1)) : EXIT_DONE;
-}
-
-static void on_unbroken_shown(void *path, const struct client_reply *reply)
-{
-    if (reply->query != NULL && reply->query->n_nodes > 0 && node_is_file(reply->query->nodes[0]))
-        explain_blocking_file(path);
-}
-
-/* A name that seems stuck may have a file instead of a holder. */
-static void explain_unbroken(struct cli *cli, char *path)
-{
-    Hf__Query query = HF__QUERY__INIT;
-    query.what = HF__QUERY__WHAT__SHOW;
-    query.path = pack_binary(bytes_str(path));
-    (void)cli_query(cli, &query, on_unbroken_shown, path); /* The refusal is already reported. */
-}
-
-int cli_break(struct cli *cli, const struct cli_options *options, int n, char **words)
-{
-    const struct cli_lock_options *opt = &options->lock;
-    Hf__Command command = HF__COMMAND__INIT;
-    struct cli_result r;
     AUTO(targets_deinit) struct targets t = {0};
-    cli->uses_reserve = true;
-    int n_many = (opt->host != NULL) + (opt->user != NULL);
-    if (n_many + (opt->session != 0) + (n != 0 || opt->token != 0) > 1)
-        return cli_fail(EXIT_USAGE,
-                        "break takes either --host, --user, --session, or a path and --token");
-    if (opt->session != 0)
-        return break_session(cli, opt->session);
-    if (n_many > 0)
-        return cli_break_many(cli, opt);
-    if (n != 1)
-        return cli_fail(EXIT_USAGE, "break takes one path");
-    if (opt->token == 0)
-        return cli_fail(EXIT_USAGE,
-                        "break needs --token N, to avoid breaking a newer hold than the one you "
-                        "saw (holdfast show %s)",
-                        words[0]);
-    command.op = LOCK_OP_BREAK;
-    cli_set_names(&command, "");
-    command.token = opt->token;
-    RETURN_IF_FAILED(targets_connect(cli, opt, "break", n, words, &t));
-    int code = send_for_each(cli, opt, "break", &command, &t, &r);
-    if (code == EXIT_REFUSED && !cli->json)
-        explain_unbroken(cli, t.paths[0]);
-    RETURN_IF_FAILED(code);
-    if (cli->json)
-        return print_done("broken", &t, &r.grant, false);
+    RETURN_IF_FAILED(targets_connect(cli, &(struct cli_lock_options){0}, what, 1, &word, &t));
+    *ret_path = xstrdup(t.paths[0]);
     return EXIT_DONE;
 }

@@ -70,6 +70,9 @@ static json_t *hold_json(const Hf__Hold *h)
     set_session(o, h->session_id);
     json_set_bool(o, "session_bound", h->session_bound);
     json_set_bool(o, "lapsed", h->lapsed);
+    json_set_bool(o, "stopping", h->broken_token != 0);
+    if (h->broken_token != 0)
+        json_set_number(o, "broken_token", h->broken_token);
     json_set_number(o, "ttl_ms", h->ttl_ms);
     json_set_number(o, "remaining_ms", h->remaining_ms);
     json_set(o, "since", wall_json(h->since_wall_ms));
@@ -204,6 +207,8 @@ json_t *record_json(const Hf__HoldRecord *r)
     json_set_string(o, "end", wire_ending_name(r->ending));
     if (r->ending == LOCK_ENDING_BROKEN)
         set_text(o, "broken_by", r->broken_by);
+    else if (r->broken_by.len > 0)
+        set_text(o, "released_by", r->broken_by);
     json_set_bool(o, "job", r->job != LOCK_JOB_NONE);
     json_set_bool(o, "failed", wire_record_failed(r));
     if (r->is_stopped)

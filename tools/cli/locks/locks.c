@@ -39,6 +39,9 @@ static void print_one_hold(const Hf__Hold *h)
                  : h->mode == LOCK_SHARED ? "shared"
                                           : "exclusively",
                  lock_kind_name(h->kind), (unsigned long long)WIRE_SHOWN_TOKEN(h));
+    if (h->broken_token != 0)
+        (void)printf("  %-10s token %llu was broken; the lock waits for its holder to stop\n",
+                     "stopping", (unsigned long long)h->broken_token);
     print_field("owner", pack_bytes(h->owner));
     print_holder(h);
     struct wire_origin origin = wire_hold_origin(h);
@@ -280,7 +283,8 @@ static void list_lock(struct listing *l, const Hf__Node *node)
         const Hf__Hold *h = node->holds[i];
         table_add(&l->table, pack_bytes(node->path));
         table_add(&l->table, bytes_str(lock_hold_mode_name(h->mode, h->limit)));
-        table_add(&l->table, bytes_str(lock_kind_name(h->kind)));
+        table_add(&l->table,
+                  bytes_str(h->broken_token != 0 ? "stopping" : lock_kind_name(h->kind)));
         table_addf(&l->table, "%llu", (unsigned long long)WIRE_SHOWN_TOKEN(h));
         table_add(&l->table,
                   bytes_str(h->lapsed          ? "lapsed"

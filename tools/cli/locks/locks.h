@@ -44,4 +44,16 @@ void explain_blocking_file(const char *path);
 void file_table_init(struct table *t);
 void file_table_add(struct table *t, const Hf__Node *node);
 
+/* Resolve one path argument to a lock name, which the caller frees, and open a session.
+ * Return: an exit code. */
+int cli_lock_connect(struct cli *cli, const char *what, char *word, char **ret_path);
+
+/* Initialize a BREAK.  The client must be connected. */
+void break_command_init(const struct cli *cli, bool now, Hf__Command *ret);
+/* Print why a BREAK of `name` has failed.  Return: the exit code. */
+int break_fail(struct cli *cli, const struct cli_result *r, const char *name);
+/* Report when the broken `locks` are free.  @o: the output for --json; this call frees it. */
+int break_report(
+    const struct cli *cli, bool now, const char *locks, uint64_t free_in_ms, json_t *o);
+
 #endif
