@@ -1,4 +1,4 @@
-/* POST /locks/break forcibly releases a lock, as `holdfast break` does.
+/* POST /locks/break ends the holds of a lock, as `holdfast break` does.
  *
  *     with a token:     query that hold for the response, then BREAK the token
  *     without a token:  query all holds and BREAK each; repeat until as many holds have
@@ -23,6 +23,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #define LISTED_MAX    1024u /* Maximum number of broken holds listed in a response. */
 #define IN_FLIGHT_MAX 64u   /* Maximum commands in flight, to leave room for other requests. */
@@ -42,7 +43,9 @@ struct break_op {
     struct gateway *gw;
     struct http_request *request; /* NULL after the client disconnects. */
     struct buf path, owner, reason;
-    uint64_t token; /* Fencing token of the hold to break, or 0 for all holds. */
+    uint64_t token;      /* Fencing token of the hold to break, or 0 for all holds. */
+    bool now;            /* Do not wait for the holders to stop. */
+    uint64_t free_in_ms; /* The longest of the results. */
     uint64_t end_ns;
     /* The holds to break, as found by the last query of the lock. */
     struct target *targets;
@@ -64,7 +67,8 @@ struct break_op {
     int status;
     /* The cluster's result code (WIRE_CODE_*) for the last break command that released nothing. */
     uint32_t code;
-    bool audited; /* The audit record has been written. */
+    bool is_refused; /* A hold can only be broken with `now`. */
+    bool audited;    /* The audit record has been written. */
     /* The node's error message if it denied the break command. */
     char why[200];
     /* Copy of the HTTP request's trace context, because the request may be freed first. */
@@ -102,6 +106,7 @@ static void respond_broken(struct break_op *b)
     struct buf o = json_begin();
     json_add_bool(&o, "broken", true);
     json_add_u64(&o, "n_broken", b->n_broken);
+    json_add_u64(&o, "free_in_ms", b->free_in_ms);
     if (auth_can_see(b->request, buf_bytes(&b->path)))
         json_move_list(&o, "holds", &b->broken);
     request_respond_json(b->request, 200, &o);
@@ -142,6 +147,10 @@ static void respond(struct break_op *b)
         b->gw->n_commands--;
     else if (b->status < 0)
         respond_failure(b);
+    else if (b->is_refused)
+        refuse(b, &PROBLEM_HELD,
+               "a holder has another lock that overlaps this one, so this one cannot wait for it: "
+               "stop that holder, and set 'free' to 'now'");
     else if (b->n_broken > 0)
         respond_broken(b);
     else if (b->code == LOCK_NOT_HELD)
@@ -166,6 +175,8 @@ static int send_break(struct target *t)
     Hf__Command c = HF__COMMAND__INIT;
     ProtobufCBinaryData path = pack_binary(buf_bytes(&b->path));
     c.op = LOCK_OP_BREAK;
+    /* An older cluster always frees the lock immediately. */
+    c.flags = b->now && client_level(b->gw->client) >= LOCK_LEVEL_STOPS ? LOCK_F_NOW : 0;
     c.paths = &path;
     c.n_paths = 1;
     c.owner = pack_binary(buf_bytes(&b->owner));
@@ -197,7 +208,7 @@ static void finish_round(struct break_op *b)
     keep_broken_targets(b);
     bool all = b->token != 0 ? !client_is_session_loss(b->code)
                              : b->n_broken > 0 && b->n_ended >= b->n_wanted;
-    if (b->request != NULL && b->status == 0 && !all) {
+    if (b->request != NULL && b->status == 0 && !all && !b->is_refused) {
         /* Stop at the request timeout even if holds remain.  The client can retry to break them. */
         bool late = clock_boot_ns(clock_system()) >= b->end_ns;
         b->status = late ? -ETIMEDOUT : read_holds(b);
@@ -233,8 +244,10 @@ static void on_result(void *arg, const struct client_result *r)
         b->n_broken++;
         b->n_ended++;
         t->is_broken = true;
+        b->free_in_ms = MAX(b->free_in_ms, r->result->ttl_ms);
     } else if (r->status == 0) {
         b->code = r->result->code;
+        b->is_refused |= b->code == LOCK_CONFLICT;
         b->n_ended += b->code == LOCK_NOT_HELD || b->code == LOCK_NOT_OWNER;
     }
     send_batch(b);
@@ -294,23 +307,26 @@ static int read_holds(struct break_op *b)
 void handle_break(struct http_request *request)
 {
     struct request_body f;
-    if (!request_body_parse(request, FIELD_BIT(FIELD_LOCK_ID),
-                            FIELD_BIT(FIELD_TOKEN) | FIELD_BIT(FIELD_REASON), &f))
+    if (!request_body_parse(
+            request, FIELD_BIT(FIELD_LOCK_ID),
+            FIELD_BIT(FIELD_TOKEN) | FIELD_BIT(FIELD_REASON) | FIELD_BIT(FIELD_FREE), &f))
         return;
     if (auth_require(request, POLICY_BREAK, f.lock_id))
-        break_begin(request, f.lock_id, f.token, f.reason);
+        break_begin(request, f.lock_id, f.token, f.reason, f.frees_now);
     request_body_deinit(&f);
 }
 
 void break_begin(struct http_request *request,
                  struct bytes lock_id,
                  uint64_t token,
-                 struct bytes reason)
+                 struct bytes reason,
+                 bool now)
 {
     struct break_op *b = xcalloc(1, sizeof *b);
     b->gw = request->gw;
     b->request = request;
     b->token = token;
+    b->now = now;
     b->end_ns = request->boot_ns + request->gw->options->timeout_ms * NS_PER_MS;
     trace_copy(&b->trace, &request->trace);
     buf_set(&b->path, lock_id);

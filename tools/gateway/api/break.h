@@ -12,6 +12,7 @@
 void break_begin(struct http_request *request,
                  struct bytes lock_id,
                  uint64_t token,
-                 struct bytes reason);
+                 struct bytes reason,
+                 bool now);
 
 #endif

@@ -53,6 +53,10 @@ static void add_hold(struct buf *o, const struct gateway *gw, const Hf__Hold *h,
         json_add_u64(o, "limit", limit);
     if (h->pid != 0)
         json_add_u64(o, "pid", h->pid);
+    if (h->broken_token != 0) {
+        json_add_bool(o, "stopping", true);
+        json_add_u64(o, "broken_token", h->broken_token);
+    }
     json_add_bytes(o, "note", pack_bytes(h->note));
 }
 
