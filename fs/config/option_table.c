@@ -136,6 +136,23 @@ static int set_lost_scope(void *arg, const char *value)
     return options_refuse(a->ret_message, "lost_scope= must be all or renewed");
 }
 
+static int set_protect(void *arg, const char *value)
+{
+    const struct assignment *a = arg;
+    (void)value;
+    a->options->is_unprotected = false;
+    return 0;
+}
+
+static int set_noprotect(void *arg, const char *value)
+{
+    const struct assignment *a = arg;
+    (void)value;
+    a->options->protect = false;
+    a->options->is_unprotected = true;
+    return 0;
+}
+
 #define FIELD(member) OPTION_FIELD(struct options, member)
 
 /* The mount options.  One row may list several names, separated by ", ".  An option with neither a
@@ -168,8 +185,9 @@ static const struct option_row rows[] = {
     {"rate", "RATE", "limit lock requests per user, such as 600/m:50", .set = set_rate},
     {"release", "sync|async", "make rm wait for a durable release, or not (sync)",
      .set = set_release},
-    {"protect", NULL, "stop a job before its lock moves to another host", OPTION_FLAG,
-     FIELD(protect)},
+    {"protect", NULL, "stop a job before its lock moves (the default)", OPTION_FLAG, FIELD(protect),
+     .set = set_protect},
+    {"noprotect", NULL, "let a job continue after it has lost its lock", .set = set_noprotect},
     {"lost", "SIGNAL", "signal a process that loses a lock; or 'freeze'", .set = set_lost},
     {"lost_scope", "all|renewed", "limit lost= to locks that the mount renews (all)",
      .set = set_lost_scope},

@@ -309,9 +309,11 @@ static int set_default(struct options *o, const char *name, const char *value, c
  * become settings, so that --check prints them. */
 static int apply_protect(struct options *o, char **ret_message)
 {
-    int r = set_default(o, "lost", "TERM", ret_message);
+    int r = 0;
+    if (o->protect || !is_set(o, "lost")) /* Alone, `lost=` applies to all locks. */
+        r |= set_default(o, "lost_scope", "renewed", ret_message);
+    r |= set_default(o, "lost", "TERM", ret_message);
     r |= set_default(o, "grace", "5s", ret_message);
-    r |= set_default(o, "lost_scope", "renewed", ret_message);
     r |= set_default(o, "session_ttl", "45s", ret_message);
     if (o->keep)
         r |= set_default(o, "ttl", PROTECT_TTL, ret_message);
@@ -358,7 +360,7 @@ static int parse(int argc,
         a.sloppy |= options_has_name(a.lists[i], "remount");
     for (unsigned i = 0; i < a.n_lists; i++)
         r |= parse_options(&o, a.lists[i], a.sloppy, ret_message);
-    if (o.protect)
+    if (!o.is_unprotected)
         r |= apply_protect(&o, ret_message);
     if (r == 0 || o.check)
         r |= options_check(&o, config, ret_message);

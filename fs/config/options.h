@@ -71,7 +71,8 @@ struct options {
     uint64_t kept_ttl_ms;
     uint64_t session_ttl_ms;
     uint64_t session_pace_ms; /* See client_config.session_pace_ms. */
-    bool protect;             /* The parser has applied the defaults of `protect`. */
+    bool protect;             /* The option `protect` is given. */
+    bool is_unprotected;      /* `noprotect`: the mount stops no job. */
     uint64_t timeout_ms;      /* Timeout of a request to the cluster. */
     uint64_t dircache_ms;     /* How long the kernel may cache a directory's attributes. */
     int lost_signal;          /* Signal for a process that loses a lock; 0: none. */

@@ -366,7 +366,8 @@ bool proxy_allows_query(const Hf__Query *q)
 bool proxy_allows_command(const Hf__Command *c, const char **ret_why)
 {
     const uint32_t flags = LOCK_F_PARENTS | LOCK_F_ANYWHERE | LOCK_F_UNTOUCHED | LOCK_F_OWNER |
-                           LOCK_F_NO_LESS | LOCK_F_ANY | LOCK_F_RELEASE | LOCK_F_CONFIRM;
+                           LOCK_F_NO_LESS | LOCK_F_ANY | LOCK_F_RELEASE | LOCK_F_CONFIRM |
+                           LOCK_F_IDLE;
     size_t n_paths_max = (c->flags & LOCK_F_ANY) != 0 ? LOCK_POOL_MAX : LOCK_PATHS_MAX;
     bool known = !has_privileged_field(c) && (c->flags & ~flags) == 0 && names_only_paths(c);
     *ret_why = "through a mount's socket, only root or the mount's owner may send this request";
