@@ -73,14 +73,9 @@ bool hold_blocks_tree(const struct hold *h, const struct claim *c);
 /* Does a hold above or below the lock, or on a hard link, conflict with the claim? */
 bool around_holds_conflict(const struct around *x, const struct claim *c);
 
-static inline bool tree_lock_conflicts(const struct path_node *lock, const struct claim *c)
-{
-    struct around x = node_around(lock);
-    /* Skip the file's other hard links: holds granted at an older feature level may conflict with
-     * each other there. */
-    x.linked = NULL;
-    return around_holds_conflict(&x, c);
-}
+/* The same without hard links, across which the holds of a table may conflict: one request can get
+ * a file and a tree lock above another of its names, and older feature levels locked each name. */
+bool tree_lock_conflicts(const struct path_node *lock, const struct claim *c);
 
 /* Return the conflicting hold on the nearest tree lock above, or else, for a claim on a tree lock,
  * the first conflicting hold in its directory tree. Return NULL if there is none or the search

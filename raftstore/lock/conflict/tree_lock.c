@@ -123,7 +123,7 @@ bool hold_blocks_tree(const struct hold *h, const struct claim *c)
            (!hold_is_provisional(h) || old_empty_lease_blocks_tree(node_table(h->node)));
 }
 
-bool around_holds_conflict(const struct around *x, const struct claim *c)
+static bool paths_conflict(const struct around *x, const struct claim *c)
 {
     struct claim all = claim_on_all(c);
     if (x->below != NULL) {
@@ -137,7 +137,18 @@ bool around_holds_conflict(const struct around *x, const struct claim *c)
         if (d->directory->tree_lock != NULL && node_holds_conflict(d->directory->tree_lock, &all))
             return true;
     }
-    return linked_first_conflict(x, c) != NULL;
+    return false;
+}
+
+bool around_holds_conflict(const struct around *x, const struct claim *c)
+{
+    return paths_conflict(x, c) || linked_first_conflict(x, c) != NULL;
+}
+
+bool tree_lock_conflicts(const struct path_node *lock, const struct claim *c)
+{
+    struct around x = node_around(lock);
+    return paths_conflict(&x, c);
 }
 
 struct first_below {
