@@ -498,7 +498,7 @@ static void meta(struct generator *g, struct model *m, struct lock_command *c)
         c->level = 1;
         break;
     case 3:
-        c->op = (enum lock_op)(LOCK_OP_WAIT + 1 + below(g, 3));
+        c->op = (enum lock_op)(LOCK_OP_CONFIRM_STOP + 1 + below(g, 3));
         break;
     default:
         c->op = LOCK_OP_TICK;

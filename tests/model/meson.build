@@ -48,6 +48,19 @@ test(
 )
 
 test(
+  'model_stop_holds',
+  executable(
+    'model_stop_holds',
+    files('identity/clients.c', 'identity/state.c', 'replicas.c', 'stop_holds.c'),
+    include_directories: root_inc,
+    dependencies: [base_dep, lock_dep],
+  ),
+  args: ['1', '200', '1000'],
+  suite: ['model', 'slow'],
+  timeout: 300,
+)
+
+test(
   'model_fairness',
   executable(
     'model_fairness',

@@ -102,17 +102,26 @@ uint64_t stop_hold_remaining_ms(const struct lock_table *t, const struct hold *h
     return end_ns > t->stamp_ns ? (end_ns - t->stamp_ns + LOCK_NS_PER_MS - 1) / LOCK_NS_PER_MS : 0;
 }
 
+/* After the break of a session, a lease of the same owner may still cover a stop hold's range. */
+static void drop_covered(struct stop_holds *list)
+{
+    for (struct hold **link = &list->first, *h; (h = *link) != NULL;) {
+        struct claim claim = hold_claim(h);
+        if (node_holds_conflict(h->node, &claim) || tree_lock_conflicts(h->node, &claim)) {
+            *link = h->next;
+            free(h);
+        } else {
+            link = &h->next;
+        }
+    }
+}
+
 void stop_holds_grant(const struct op *o, struct stop_holds *list)
 {
     struct lock_table *t = o->t;
+    drop_covered(list);
     for (struct hold *h = list->first, *next; h != NULL; h = next) {
-        struct claim claim = hold_claim(h);
         next = h->next;
-        /* After the break of a session, a lease of the same owner may still cover the range. */
-        if (node_holds_conflict(h->node, &claim) || tree_lock_conflicts(h->node, &claim)) {
-            free(h);
-            continue;
-        }
         hold_link(t, h);
         hold_made(t, h);
         effect_hold(t, LOCK_EFFECT_GRANTED, h)->session_id = 0; /* No client has requested it. */

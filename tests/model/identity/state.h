@@ -20,7 +20,7 @@ struct entry {
 /* A hold or a waiter. */
 struct request {
     char path[STATE_PATH_MAX];
-    char owner[16];
+    char owner[32];
     uint64_t token;       /* 0 for a waiter. */
     uint64_t shown_token; /* The newest fencing token. */
     uint64_t session_id;

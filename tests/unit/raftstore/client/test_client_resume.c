@@ -1,4 +1,5 @@
 /* Tests that a restarted client process resumes the session and event stream of its predecessor. */
+#include "raftstore/wire/level.h"
 #include "tests/unit/raftstore/client/client_lives.h"
 #include "tests/unit/support/test.h"
 
@@ -23,6 +24,32 @@ TEST(a_session_keeps_its_grace_period)
     assert_true(info.session_deadline_boot_ns < info.session_acked_boot_ns + 5 * NS_PER_S);
     assert_true(client_session_grace_end_boot_ns(h.client) >
                 info.session_acked_boot_ns + 59 * NS_PER_S);
+    lives_end(&h);
+}
+
+TEST(session_gets_longer_times_once_the_cluster_supports_it)
+{
+    struct harness h;
+    lives_begin(&h);
+    h.nodes[0].level = LEVEL_FLOOR;
+    lives_start(&h, 20000);
+    RUN_UNTIL(&h, client_session_live(h.client));
+    lives_kill(&h);
+    harness_client_with(&h, 1,
+                        (struct client_config){.session_ttl_ms = 45000,
+                                               .session_pace_ms = 300,
+                                               .grace_ms = 5000,
+                                               .records = lives_records});
+    unsigned n_keepalives = h.cluster.n_keepalives;
+    RUN_UNTIL(&h, h.cluster.n_keepalives > n_keepalives + 1);
+    assert_int_equal(client_info(h.client).session_ttl_ms, 20000);
+    assert_int_equal(client_info(h.client).session_grace_ms, 0);
+    h.nodes[0].level = LOCK_LEVEL_STOPS;
+    RUN_UNTIL(&h, client_info(h.client).session_grace_ms == 5000);
+    struct client_info info = client_info(h.client);
+    assert_int_equal(info.session_ttl_ms, 45000);
+    assert_true(info.session_deadline_boot_ns < info.session_acked_boot_ns + 45 * NS_PER_S);
+    assert_int_equal(h.cluster.n_opens, 1);
     lives_end(&h);
 }
 

@@ -87,6 +87,45 @@ TEST(jeopardy_ends_when_a_keepalive_is_acknowledged)
     harness_deinit(&h);
 }
 
+static bool is_checking;
+
+static bool is_checking_holds(void *arg)
+{
+    (void)arg;
+    return is_checking;
+}
+
+static void expect_no_extension(struct harness *h, uint64_t deadline_ns)
+{
+    unsigned n_keepalives = h->cluster.n_keepalives;
+    RUN_UNTIL(h, h->cluster.n_keepalives > n_keepalives + 1);
+    assert_int_equal(client_info(h->client).session_deadline_boot_ns, deadline_ns);
+}
+
+TEST(keepalive_does_not_overtake_the_news_of_a_break)
+{
+    struct harness h;
+    Hf__Event event = HF__EVENT__INIT;
+    harness_init(&h, 1);
+    h.cluster.broken_index = event.index = 20;
+    harness_client_with(&h, 1,
+                        (struct client_config){.session_ttl_ms = 600000,
+                                               .session_pace_ms = 300,
+                                               .events_session = true,
+                                               .is_checking_holds = is_checking_holds});
+    RUN_UNTIL(&h, client_session_live(h.client) && h.nodes[0].subscriber != NULL);
+    uint64_t deadline_ns = client_info(h.client).session_deadline_boot_ns;
+    expect_no_extension(&h, deadline_ns);
+    is_checking = true; /* As after a gap. */
+    event.type = LOCK_EFFECT_ENDED;
+    fake_event(h.nodes[0].subscriber, &event);
+    RUN_UNTIL(&h, h.n_events == 1);
+    expect_no_extension(&h, deadline_ns);
+    is_checking = false;
+    RUN_UNTIL(&h, client_info(h.client).session_deadline_boot_ns > deadline_ns);
+    harness_deinit(&h);
+}
+
 /* Execute a command, and keep the client from reading the response for 100 ms. */
 static bool
 respond_late(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)

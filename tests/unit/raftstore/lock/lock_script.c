@@ -16,18 +16,31 @@ static const struct {
     const char *word;
     enum lock_op op;
 } ops[] = {
-    {"open", LOCK_OP_SESSION_OPEN},   {"keepalive", LOCK_OP_SESSION_KEEPALIVE},
-    {"close", LOCK_OP_SESSION_CLOSE}, {"acquire", LOCK_OP_ACQUIRE},
-    {"cancel", LOCK_OP_CANCEL},       {"renew", LOCK_OP_RENEW},
-    {"release", LOCK_OP_RELEASE},     {"convert", LOCK_OP_CONVERT},
-    {"note", LOCK_OP_NOTE},           {"break", LOCK_OP_BREAK},
-    {"mkdir", LOCK_OP_MKDIR},         {"rmdir", LOCK_OP_RMDIR},
-    {"setattr", LOCK_OP_SETATTR},     {"link", LOCK_OP_LINK},
-    {"rename", LOCK_OP_RENAME},       {"tick", LOCK_OP_TICK},
-    {"term", LOCK_OP_TERM_START},     {"node", LOCK_OP_NODE_INFO},
-    {"epoch", LOCK_OP_EPOCH},         {"level", LOCK_OP_LEVEL},
-    {"write", LOCK_OP_WRITE},         {"remove", LOCK_OP_REMOVE},
-    {"wait", LOCK_OP_WAIT},           {"register", LOCK_OP_REGISTER},
+    {"open", LOCK_OP_SESSION_OPEN},
+    {"keepalive", LOCK_OP_SESSION_KEEPALIVE},
+    {"close", LOCK_OP_SESSION_CLOSE},
+    {"acquire", LOCK_OP_ACQUIRE},
+    {"cancel", LOCK_OP_CANCEL},
+    {"renew", LOCK_OP_RENEW},
+    {"release", LOCK_OP_RELEASE},
+    {"convert", LOCK_OP_CONVERT},
+    {"note", LOCK_OP_NOTE},
+    {"break", LOCK_OP_BREAK},
+    {"mkdir", LOCK_OP_MKDIR},
+    {"rmdir", LOCK_OP_RMDIR},
+    {"setattr", LOCK_OP_SETATTR},
+    {"link", LOCK_OP_LINK},
+    {"rename", LOCK_OP_RENAME},
+    {"tick", LOCK_OP_TICK},
+    {"term", LOCK_OP_TERM_START},
+    {"node", LOCK_OP_NODE_INFO},
+    {"epoch", LOCK_OP_EPOCH},
+    {"level", LOCK_OP_LEVEL},
+    {"write", LOCK_OP_WRITE},
+    {"remove", LOCK_OP_REMOVE},
+    {"wait", LOCK_OP_WAIT},
+    {"register", LOCK_OP_REGISTER},
+    {"confirm_stop", LOCK_OP_CONFIRM_STOP},
 };
 
 static const struct {
@@ -57,6 +70,8 @@ static const struct {
     {"pin", LOCK_F_PIN},
     {"unpinned", LOCK_F_UNPINNED},
     {"releasing", LOCK_F_RELEASE},
+    {"now", LOCK_F_NOW},
+    {"idle", LOCK_F_IDLE},
 };
 
 static const char *const kinds[] = {"api",   "excl",  "mkdir", "symlink",
@@ -188,7 +203,11 @@ static void set_value(struct lock_command *c, const char *name, const char *valu
     else if (strcmp(name, "handover") == 0)
         c->handover = strcmp(value, "adopt") == 0    ? LOCK_HANDOVER_ADOPT
                       : strcmp(value, "detach") == 0 ? LOCK_HANDOVER_DETACH
+                      : strcmp(value, "keep") == 0   ? LOCK_HANDOVER_KEEP
+                      : strcmp(value, "stop") == 0   ? LOCK_HANDOVER_STOP
                                                      : LOCK_HANDOVER_FINISH;
+    else if (strcmp(name, "job") == 0)
+        c->job = (uint32_t)number(value);
     else if (strcmp(name, "as") == 0)
         set_credentials(c, (uint8_t)number(value));
     else if (strcmp(name, "needs") == 0)
@@ -360,6 +379,10 @@ char *script_reply(const struct lock_command *c, const struct lock_effects *e)
 {
     struct buf b = BUF_INIT;
     put_result(&b, &e->result);
+    if (c->op == LOCK_OP_BREAK && e->result.ttl_ms != 0)
+        buf_printf(&b, " free_in=%" PRIu64, e->result.ttl_ms);
+    if (e->result.broken_index != 0)
+        buf_printf(&b, " broken_index=%" PRIu64, e->result.broken_index);
     for (unsigned i = 0; c->count != 0 && i < e->result.n_tokens; i++)
         buf_printf(&b, "%s%" PRIu64, i == 0 ? " tokens=" : ",", e->result.tokens[i]);
     for (size_t i = 0; i < e->n; i++) {

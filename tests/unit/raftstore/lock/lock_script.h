@@ -21,6 +21,8 @@
  *
  * Handovers and receipts: handover=adopt, detach or finish | adopter= | request=.
  *
+ * Stop holds: confirm_stop | now | idle | job= | handover=keep or stop.
+ *
  * Wait leases: wait_id= | ticket= | wait_ttl= | cursor= | confirm.
  *
  * Preconditions: after= (after_seq) | known= (known_index) | held_by= | held_token= | entry= |
