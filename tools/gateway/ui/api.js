@@ -111,11 +111,11 @@ export const page = (prefix, cursor, signal) =>
 
 export const historyPage = (query, signal) => listing("history", query, signal);
 
-export const breakHold = (name, version, reason) =>
+export const breakHold = (name, version, reason, isNow) =>
   json("locks/break", {
     method: "POST",
     headers: { "Content-Type": "application/json" },
-    body: JSON.stringify({ lock_id: name, token: version, reason }),
+    body: JSON.stringify({ lock_id: name, token: version, reason, ...(isNow && { free: "now" }) }),
   });
 
 // Yield the server-sent events of the locks whose names start with `prefix` as [type, data], and ["beat", null] for

@@ -1,6 +1,6 @@
 // The web UI's panel of recent lock events, newest first.  Lease renewals are omitted.
 import { find, make, say } from "./dom.js";
-import { addressOf, plainText, whoAndHostOf, writeName, writeText } from "./names.js";
+import { addressOf, isStopping, plainText, whoAndHostOf, writeName, writeText } from "./names.js";
 import { clockTime, instant, now } from "./times.js";
 
 const EVERY_MS = 500, // Minimum interval between redraws of the event list.
@@ -11,7 +11,7 @@ const EVERY_MS = 500, // Minimum interval between redraws of the event list.
 const endings = {
   released: ["released by", "calm"],
   expired: ["expired, was held by", "warn", "The lease expired before the holder renewed or released it."],
-  broken: ["broken, was held by", "bad", "An operator forcibly released the lock."],
+  broken: ["broken, was held by", "bad", "An operator ended the hold."],
   session_ended: ["lost by", "warn", "The holder's session ended: its host or mount stopped or lost contact."],
 };
 
@@ -21,6 +21,7 @@ const FINISHED = /^ended with status (\d+), kept by --at-least:/;
 
 // Return [label, severity, tooltip] for a lock event, or undefined if events of this type are not listed.
 function wordsOf(type, event) {
+  if (isStopping(event)) return { granted: ["withheld for", "wait"], ended: ["no longer withheld for", "calm"] }[type];
   const status = event.note?.match(FINISHED)?.[1];
   if (status && type === "noted") return [`job exited with status ${status}, run by`, "calm"];
   if (status && type === "ended" && event.reason === "expired")

@@ -1,4 +1,4 @@
-// The detail view of one lock: its holders, waiters and recent events, and the dialog to break (forcibly release) it.
+// The detail view of one lock: its holders, waiters and recent events, and the dialog to break it.
 import { Problem, breakHold, show } from "./api.js";
 import { itemOf } from "./changes.js";
 import { copy, copyButton, find, make, say, toast } from "./dom.js";
@@ -240,11 +240,12 @@ export class LockView {
 
   #hold(hold, i) {
     const since = instant(hold.since),
-      token = String(hold.version);
+      token = String(hold.broken_token ?? hold.version);
+    const ago = hold.stopping ? " ago" : ` ago, ${how[hold.kind] ?? hold.kind}`;
     const rows = [
       ["Host", other("span", hostOf(hold) || "unknown")],
-      ["Acquired", make("span", {}, make("span", { "data-since": since }), ` ago, ${how[hold.kind] ?? hold.kind}`)],
-      ["Expires", make("span", { id: `ends-${i}` })],
+      [hold.stopping ? "Broken" : "Acquired", make("span", {}, make("span", { "data-since": since }), ago)],
+      [hold.stopping ? "Free at the latest" : "Expires", make("span", { id: `ends-${i}` })],
       ["Mode", make("span", { text: hold.limit ? `one of ${this.#told.limit} slots` : hold.mode })],
       [
         "Fencing token",
@@ -273,7 +274,12 @@ export class LockView {
     return make(
       "article",
       { class: "hold" },
-      make("header", {}, make("span", { class: "soft", text: "Held by" }), other("h2", whoOf(hold))),
+      make(
+        "header",
+        {},
+        make("span", { class: "soft", text: hold.stopping ? "Waiting for its holder to stop" : "Held by" }),
+        other("h2", whoOf(hold)),
+      ),
       make(
         "dl",
         {},
@@ -286,11 +292,11 @@ export class LockView {
             type: "button",
             class: "danger",
             "data-key": `break ${token}`,
-            "aria-label": `Break the lock held by ${plainText(whoOf(hold))}`,
+            "aria-label": `${hold.stopping ? "Free" : "Break"} the lock held by ${plainText(whoOf(hold))}`,
             onclick: () => this.#askBreak(hold),
             title: since ? `held since ${fullTime(since)}` : undefined,
           },
-          "Break…",
+          hold.stopping ? "Free now…" : "Break…",
         ),
     );
   }
@@ -319,6 +325,8 @@ export class LockView {
       find("break-next"),
       this.#told.waiters > 0 ? "The next waiter acquires the lock." : "The next request for the lock acquires it.",
     );
+    const now = find("break-now");
+    now.checked = now.disabled = Boolean(hold.stopping);
     reason.value = "";
     reason.oninput = () => {
       reason.removeAttribute("aria-invalid");
@@ -336,9 +344,13 @@ export class LockView {
       yes.disabled = true;
       wrong.textContent = "";
       try {
-        await breakHold(name, hold.version, reason.value.trim());
+        const { free_in_ms: freeInMs } = await breakHold(name, hold.version, reason.value.trim(), now.checked);
         find("break").close();
-        toast(`${plainText(who)} no longer holds ${plainText(name)}`);
+        toast(
+          freeInMs > 0
+            ? `${plainText(name)} is free when ${plainText(who)} has stopped, in ${span(freeInMs)} at the latest`
+            : `${plainText(who)} no longer holds ${plainText(name)}`,
+        );
       } catch (problem) {
         if (!(problem instanceof Problem)) throw problem;
         const late = ["free", "not-held"].includes(problem.type);

@@ -126,9 +126,21 @@ const CLI_OWNER = /^([^:]+):\d+:\d+:[0-9a-f]{16}$/;
 // Matches the owner ID that a client library generates: PROGRAM@HOST-PID-RANDOM.
 const LIBRARY_OWNER = /^([\w.-]+)@([\w.-]+)-(\d+)-[0-9a-f]{16}$/;
 
+const STOPPING = "stopping/"; // Begins the owner of the hold that keeps a broken lock until its holder has stopped.
+
+// Unlike a hold, an event has no member `stopping`.
+export const isStopping = (party) => party.owner_id?.startsWith(STOPPING) ?? false;
+
 // Return a label for a holder or waiter, such as "alice: backup.sh (4242)".  An HTTP client is shown by its subject and
 // owner ID.  Events and holds from old data lack the user and program, so the PID or the owner takes their place.
-export function whoOf({ kind, pid, user, program, subject, owner_id: owner }) {
+export function whoOf(party) {
+  if (!isStopping(party)) return labelOf(party);
+  const owner = party.owner_id.slice(STOPPING.length);
+  const [, subject, id] = owner.match(/^http\/([^/]*)\/([^/]*)$/) ?? [];
+  return `${labelOf({ ...party, subject: subject || undefined, owner_id: id ?? owner })} (stopping)`;
+}
+
+function labelOf({ kind, pid, user, program, subject, owner_id: owner }) {
   let what = owner ?? "unknown owner";
   if (program) what = pid ? `${program} (${pid})` : program;
   else if (pid && (kind !== "api" || CLI_OWNER.test(owner))) what = `process ${pid}`;

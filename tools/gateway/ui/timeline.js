@@ -35,6 +35,7 @@ const runTime = (hold) => Math.min(hold.run_ms ?? Infinity, hold.duration_ms);
 
 function resultOf(hold) {
   const ending = { held: "still held", broken: `broken by ${hold.broken_by}`, unknown: "end unknown" };
+  if (hold.released_by) ending.released = `released by ${hold.released_by}`;
   if (hold.may_be_lost && hold.end === "released") return "released or lost";
   if (!hasResult(hold)) return ending[hold.end] ?? hold.end;
   const failure = hold.exit_status === undefined ? "failed" : `failed with exit status ${hold.exit_status}`;
