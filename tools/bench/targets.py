@@ -68,7 +68,8 @@ def parse_arguments() -> argparse.Namespace:
                         help="trips: seconds since the previous use of a busy mount (default: %(default)s)")
     parser.add_argument("--idle", type=float, default=5,
                         help="trips: least seconds since the previous use of an idle mount (default: %(default)s)")
-    parser.add_argument("--options", default="", help="additional mount options for both builds")
+    parser.add_argument("--options", default="", help="additional mount options for both builds.  Mounts have "
+                        "noprotect unless these include protect, which needs tests/isolate")
     parser.add_argument("--dir", default=".", help="directory for the nodes' data on loopback (default: .)")
     options = parser.parse_args()
     options.rows = select(parser, "--rows", options.rows, ALL_ROWS)

@@ -95,6 +95,7 @@ def _(client: Client, c: Any) -> Iterator[Call]:
     with session(client) as victim:
         fill_session(client, victim, 100_000)
         yield lambda: execute(c, [command("break", target_session=victim.session_id)])
+        execute(c, (command("confirm-stop", f"{client.name}/{i}", owner="owner") for i in share(client, 100_000)))
 
 
 @row("expiry and resume of sessions with 100,000 holds in all", "session-keepalive", SESSION_LIMIT)
@@ -206,7 +207,8 @@ def _(client: Client, c: Any) -> Iterator[Call]:
         execute(c, (command("note", path, **HOLDER) for path in paths))
         execute(c, (command("note", path, **{**HOLDER, "note": "n" * 257}) for path in paths), "invalid")
         held = execute(c, (command("convert", path, mode=1, **HOLDER) for path in paths))
-        execute(c, (command("break", path, token=wire.one(r, 4), **HOLDER) for path, r in list(zip(paths, held))[::2]))
+        execute(c, (command("break", path, token=wire.one(r, 4), flags=flags("now"), **HOLDER)
+                    for path, r in list(zip(paths, held))[::2]))
         execute(c, (command("release", path, **HOLDER) for path in paths[1::2]))
 
     paths = long_paths(client)

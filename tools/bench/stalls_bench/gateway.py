@@ -61,7 +61,8 @@ def post(route: str, status: int = 200, **members: object) -> tuple[bytes, int]:
 def lease_cycle(client: Client) -> list[tuple[bytes, int]]:
     lock: dict[str, Any] = {"lock_id": long_path(client.name, 0), "owner_id": OWNER}
     return [post("acquire", **lock, ttl=600, note="\x01" * 256), post("renew", **lock, ttl=600, note="n" * 256),
-            post("release", **lock), post("acquire", **lock, ttl=600), post("break", lock_id=lock["lock_id"])]
+            post("release", **lock), post("acquire", **lock, ttl=600),
+            post("break", lock_id=lock["lock_id"], free="now")]
 
 
 def several(route: str, count: int, status: int) -> Row:
@@ -91,7 +92,7 @@ def terraform(client: Client) -> list[tuple[bytes, int]]:
 def break_holders(client: Client) -> Iterator[Call]:
     def send() -> None:
         with g.socket() as connection:  # An unused connection would time out during the other clients' setup.
-            exchange(connection, *post("break", lock_id=client.name))
+            exchange(connection, *post("break", lock_id=client.name, free="now"))
 
     g = client.site.gateway
     with session(client) as c:
