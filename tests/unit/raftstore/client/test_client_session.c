@@ -118,6 +118,7 @@ TEST(keepalive_does_not_overtake_the_news_of_a_break)
     expect_no_extension(&h, deadline_ns);
     is_checking = true; /* As after a gap. */
     event.type = LOCK_EFFECT_ENDED;
+    event.session_id = client_info(h.client).session_id;
     fake_event(h.nodes[0].subscriber, &event);
     RUN_UNTIL(&h, h.n_events == 1);
     expect_no_extension(&h, deadline_ns);
