@@ -93,12 +93,16 @@ enum lock_code op_confirm_stop(struct op *o)
     struct lock_table *t = o->t;
     const struct lock_command *c = o->c;
     char owner[LOCK_OWNER_BYTES_MAX];
-    if (t->level < LOCK_LEVEL_STOPS || !owner_valid(c->owner))
+    bool is_by_token = c->owner.size == 0 && c->token != 0;
+    if (t->level < LOCK_LEVEL_STOPS || (!is_by_token && !owner_valid(c->owner)))
         return LOCK_INVALID;
     struct path_node *lock = lock_of_command(o);
     if (lock == NULL)
         return LOCK_NOT_HELD;
-    own_collect(t, lock, stop_hold_owner(c->owner, owner), 0, LOCK_RANGE_END);
+    if (is_by_token)
+        (void)collect_replacements(o); /* The result is also in t->n_own. */
+    else
+        own_collect(t, lock, stop_hold_owner(c->owner, owner), 0, LOCK_RANGE_END);
     size_t n = 0;
     for (size_t i = 0; i < t->n_own; i++) {
         struct hold *h = t->own[i];
