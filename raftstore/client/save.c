@@ -38,6 +38,7 @@ void client_save_session(struct client *c)
     m.seq_end = s->seq_end;
     m.ttl_ms = s->granted_ttl_ms;
     m.grace_ms = s->grace_ms;
+    m.broken_index = s->broken_index;
     m.acked_boot_ns = s->acked_boot_ns;
     m.deadline_boot_ns = s->deadline_boot_ns;
     m.stamp_ns = s->stamp_ns;
