@@ -76,12 +76,9 @@ struct options {
     /* The mount stops jobs although neither `protect` nor `lost=` is given.  With these options,
      * version 1.0.0 stopped none, and its session has no grace period. */
     bool protects_by_default;
-    uint64_t timeout_ms;  /* Timeout of a request to the cluster. */
-    uint64_t dircache_ms; /* How long the kernel may cache a directory's attributes. */
-    int lost_signal;      /* Signal for a process that loses a lock; 0: none. */
-    /* `lost=freeze`: send SIGSTOP to a process that loses a lock, and SIGCONT if the mount's
-     * session with the cluster resumes. */
-    bool lost_freeze;
+    uint64_t timeout_ms;    /* Timeout of a request to the cluster. */
+    uint64_t dircache_ms;   /* How long the kernel may cache a directory's attributes. */
+    int lost_signal;        /* Signal for a process that loses a lock; 0: none. */
     bool lost_only_renewed; /* `lost_scope=renewed`. */
     uint64_t grace_ms;      /* Delay from the loss of a lock to SIGKILL; 0 with `noprotect`. */
     uint64_t history_age_ms, history_mib; /* Limits of the history for SOURCE `local`. */

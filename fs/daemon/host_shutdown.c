@@ -32,8 +32,9 @@ static bool stop_jobs(const struct host_shutdown *s)
     bool unmounts = fs->ending == LOSS_UNMOUNTED, is_held = false;
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         FOREACH_OWNER(l, f) {
-            is_held |= lock_owner_holds(l);
-            if (!lock_owner_holds(l) || !is_new(s, &l->mark, l->path))
+            bool is_stopped = lock_owner_holds(l) && job_signal_applies(fs, NULL);
+            is_held |= is_stopped;
+            if (!is_stopped || !is_new(s, &l->mark, l->path))
                 continue;
             job_signal_lock(l, s->plan);
             if (unmounts && !l->lost)
@@ -43,7 +44,7 @@ static bool stop_jobs(const struct host_shutdown *s)
     for (struct lease *h = fs->leases.by_token; h != NULL; h = h->hh.next) {
         /* A holder can renew its lease through the next mount. */
         if (h->state != LEASE_LIVE || (unmounts && !auto_renew_is_active(h)) ||
-            !is_new(s, &h->job.mark, h->at->path))
+            !job_signal_applies(fs, h) || !is_new(s, &h->job.mark, h->at->path))
             continue;
         job_signal_lease(fs, h, s->plan);
         if (unmounts)
@@ -118,7 +119,6 @@ static void on_query(uv_work_t *work, int status)
     fs->ending = cause.reason;
     s->plan = stop_plan(fs->options, cause,
                         cause.grace_ms != 0 ? clock_boot_ns(clock_system()) : s->begin_boot_ns);
-    stopping_thaw(&fs->stopping, SIGKILL);
     (void)uv_timer_init(fs->loop, &s->timer); /* Neither call can fail. */
     (void)uv_timer_start(&s->timer, on_timer, 0, 0);
 }

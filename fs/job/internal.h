@@ -43,9 +43,17 @@ struct pending_search {
     struct process_id successors[];
 };
 
+/* An acquirer that had closed a copy of its descriptor, and was exiting during the search for its job.  It
+ * is the holder only if its exit closes another copy, which /proc no longer shows. */
+struct exiting_acquirer {
+    struct stop_order order;
+    uint64_t handle;
+    LIST_ENTRY(exiting_acquirer) link;
+};
+
 #define FOREACH_MEMBER(m, s) for (struct member *m = (s)->members; (m) != NULL; (m) = (m)->hh.next)
 
-extern const struct saved_type member_saved_type, frozen_saved_type, search_saved_type;
+extern const struct saved_type member_saved_type, search_saved_type;
 
 struct member *member_find(const struct stopping *s, uint32_t pid);
 struct member *member_get(struct stopping *s, uint32_t pid); /* A new member is DONE. */

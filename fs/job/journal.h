@@ -22,7 +22,7 @@
 
 enum member_role {
     ROLE_MEMBER,
-    ROLE_HOLDER, /* It is a member only as the holder of flock or fcntl locks. */
+    ROLE_HOLDER, /* It is a member only because it has lost flock or fcntl locks. */
     ROLE_NONE,   /* It has given those up, and has left the job. */
 };
 

@@ -23,6 +23,7 @@ struct loss_cause {
     struct bytes broken_by; /* Empty if unknown. */
     /* With LOSS_EXPIRED: why the cluster denied the lease's renewal; NULL if it did not. */
     const char *denial;
+    uint64_t newest_token; /* The token that a rename has reissued for the lease, or 0. */
 };
 
 static inline struct loss_cause loss_cause(enum loss_reason reason)

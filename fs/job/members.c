@@ -2,7 +2,7 @@
 #include "fs/job/internal.h"
 
 #include <assert.h>
-#include <signal.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -70,14 +70,10 @@ void member_set_state(struct stopping *s, struct member *m, enum member_state st
     struct stop_plan *plan = &m->order.plan;
     assert(state != MEMBER_WAITING || plan->signal != 0);
     assert(state != MEMBER_KILLED || plan->kill_boot_ns != STOP_NEVER);
-    if (state == MEMBER_RUNNING && plan->kill_boot_ns == STOP_NEVER && !plan->is_frozen)
-        state = MEMBER_DONE;
     if (state == MEMBER_DONE)
         plan->kill_boot_ns = STOP_NEVER;
     plan->signal = state == MEMBER_WAITING ? plan->signal : 0;
-    plan->is_frozen &= state == MEMBER_WAITING || state == MEMBER_RUNNING;
     m->state = state;
-    m->saved.type = plan->is_frozen ? &frozen_saved_type : &member_saved_type;
     saved_changed(s->saved, &m->saved);
 }
 
@@ -88,13 +84,10 @@ void member_apply(struct stopping *s, const struct stop_order *order)
     struct stop_order old = m->order, *o = &m->order;
     *o = *order;
     o->job = m->job->name;
-    s->has_new_members |=
-        o->plan.signal != 0 && stop_plan_is_final(&o->plan) && !stop_plan_is_final(&old.plan);
-    /* Only the continuation of a frozen process weakens an earlier order. */
-    if (m->state != MEMBER_DONE && !(old.plan.is_frozen && o->plan.signal == SIGCONT)) {
+    s->has_new_members |= o->plan.signal != 0 && m->state == MEMBER_DONE;
+    if (m->state != MEMBER_DONE) {
         o->plan = o->plan.signal != 0 ? o->plan : old.plan;
         o->plan.kill_boot_ns = MIN(old.plan.kill_boot_ns, order->plan.kill_boot_ns);
-        o->plan.is_frozen = order->plan.is_frozen && !stop_plan_is_final(&old.plan);
         o->role = old.role == ROLE_HOLDER ? o->role : ROLE_MEMBER;
         o->since = old.since.ticks <= o->since.ticks ? old.since : o->since;
         if (old.uid != o->uid && process_signal(o->process, o->uid, 0) != 0)
@@ -105,8 +98,8 @@ void member_apply(struct stopping *s, const struct stop_order *order)
 
 bool member_may_leave(const struct member *m)
 {
-    return m->state != MEMBER_KILLED && m->order.role == ROLE_HOLDER &&
-           stop_plan_is_final(&m->order.plan);
+    return (m->state == MEMBER_WAITING || m->state == MEMBER_RUNNING) &&
+           m->order.role == ROLE_HOLDER;
 }
 
 static void apply_departure(struct stopping *s, const struct stop_order *departure)
@@ -172,9 +165,9 @@ void stopping_mark(struct stopping *s, struct job_mark *mark, uint32_t pid)
 
 void stopping_hasten(struct stopping *s, const struct job_mark *mark, struct stop_plan plan)
 {
-    struct member *m = plan.is_frozen ? NULL : member_find(s, mark->job);
+    struct member *m = member_find(s, mark->job);
     for (m = m != NULL ? LIST_FIRST(&m->job->members) : NULL; m != NULL; m = LIST_NEXT(m, link)) {
-        if (stop_plan_is_final(&m->order.plan) && m->order.plan.kill_boot_ns > plan.kill_boot_ns) {
+        if (m->state != MEMBER_DONE && m->order.plan.kill_boot_ns > plan.kill_boot_ns) {
             m->order.plan.kill_boot_ns = plan.kill_boot_ns;
             saved_changed(s->saved, &m->saved);
         }
@@ -201,12 +194,24 @@ static void job_free(struct stopping *s, struct stopping_job *job)
     free(job);
 }
 
+static void forget_exiting(struct stopping *s, bool forgets_all)
+{
+    struct exiting_acquirer *e, *next;
+    LIST_FOREACH_SAFE(e, &s->exiting, link, next) {
+        if (!forgets_all && process_signal(e->order.process, 0, 0) != -ESRCH)
+            continue;
+        LIST_REMOVE(e, link);
+        free(e);
+    }
+}
+
 bool stopping_sweep(struct stopping *s)
 {
     uint64_t now_boot_ns = clock_boot_ns(clock_system());
     struct stopping_job *job, *next;
     bool has_ended = false;
     stopping_sync(s);
+    forget_exiting(s, false);
     LIST_FOREACH_SAFE(job, &s->jobs, link, next) {
         const struct member *m = LIST_FIRST(&job->members);
         while (m != NULL && m->state == MEMBER_DONE && m->unknown_boot_ns <= now_boot_ns)
@@ -223,6 +228,7 @@ void stopping_deinit(struct stopping *s)
 {
     struct pending_search *p, *next_search;
     struct stopping_job *job, *next;
+    forget_exiting(s, true);
     TAILQ_FOREACH_SAFE(p, &s->searches, link, next_search) {
         search_free(s, p);
     }

@@ -230,11 +230,11 @@ static bool examine_acquirer(struct job_search *s)
         return true;
     if (job->has_acquirer_closed && !descriptors_read(&p->descriptors, &s->budget))
         return false;
-    /* A process without any descriptor is exiting, and may not have sent its FLUSH. */
-    if (!job->has_acquirer_closed || p->descriptors.n == 0 || has_descriptor(s, p, 0)) {
+    if (!job->has_acquirer_closed || has_descriptor(s, p, 0)) {
         add_root(s, p, true);
         return true;
     }
+    s->is_acquirer_exiting = p->descriptors.n == 0;
     const struct open_trace *t = open_trace_find(s->traces, job->handle);
     if (t != NULL && t->opener == p->id.pid)
         s->n_eligible = 1;  /* No ancestor can have inherited the descriptor. */
@@ -249,7 +249,7 @@ void job_search_begin(struct job_search *s, const struct lock_job *job, unsigned
     s->n_eligible = n_eligible;
     s->members.n = s->queue.n = s->n_examined = 0;
     s->holder = s->n_turns = 0;
-    s->is_long = s->has_excluded = s->needs_proof = false;
+    s->is_long = s->is_acquirer_exiting = s->has_excluded = s->needs_proof = false;
     s->budget -= PROCESS_READS;
     s->is_acquirer_known = job->n_successors == 0;
 }

@@ -54,6 +54,8 @@ struct job_search {
     uint32_t holder;                  /* A PID, or 0. */
     struct id_list members;           /* Those found so far.  The holder is the first. */
     bool is_long; /* The job has thousands of threads, processes or descriptors. */
+    bool
+        is_acquirer_exiting; /* It has closed a copy of the descriptor, and /proc shows no other. */
 
     /* Private. */
     struct job_process *processes;

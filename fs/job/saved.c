@@ -9,12 +9,10 @@
 
 static void pack_order(const struct stop_order *o, Saved__PendingKill m, struct buf *out)
 {
-    Saved__Frozen frozen = SAVED__FROZEN__INIT;
     Saved__Process process = saved_process(o->process);
     Saved__Origin since = saved_origin(o->since);
-    frozen.process = m.process = &process;
-    frozen.uid = m.uid = o->uid;
-    frozen.order = &m;
+    m.process = &process;
+    m.uid = o->uid;
     m.job = o->job;
     m.since = &since;
     m.signal = (uint32_t)o->plan.signal;
@@ -22,8 +20,8 @@ static void pack_order(const struct stop_order *o, Saved__PendingKill m, struct 
     m.end_boot_ns = o->plan.kill_boot_ns;
     m.session = true;
     m.is_only_holder = o->role == ROLE_HOLDER;
-    m.is_final = !o->plan.is_frozen;
-    pack_add(out, o->plan.is_frozen && m.lock == NULL ? &frozen.base : &m.base);
+    m.is_final = true;
+    pack_add(out, &m.base);
 }
 
 static void pack_member(const struct saved *s, struct buf *out)
@@ -67,7 +65,6 @@ static void pack_search(const struct saved *s, struct buf *out)
 }
 
 const struct saved_type member_saved_type = {.kind = SAVED_PENDING_KILL, .pack = pack_member},
-                        frozen_saved_type = {.kind = SAVED_FROZEN, .pack = pack_member},
                         search_saved_type = {.kind = SAVED_PENDING_KILL, .pack = pack_search};
 
 static void restore_search(struct stopping *s, const Saved__LockJob *m, struct stop_order order)
@@ -94,17 +91,26 @@ static void restore_search(struct stopping *s, const Saved__LockJob *m, struct s
     free(successors);
 }
 
+/* Version 1.0.0 can have frozen a job, or signaled it without a grace period.  Nothing delays the next
+ * grant of its lock, so such a job is killed now. */
+static struct stop_plan restore_plan(const Saved__PendingKill *m, bool is_frozen)
+{
+    uint64_t now_boot_ns = clock_boot_ns(clock_system());
+    bool may_be_stopped = is_frozen || m->signal == SIGCONT;
+    return (struct stop_plan){may_be_stopped ? SIGKILL : (int)m->signal, m->event_boot_ns,
+                              may_be_stopped || m->end_boot_ns == STOP_NEVER ? now_boot_ns
+                                                                             : m->end_boot_ns};
+}
+
 static void restore_order(struct stopping *s, const Saved__PendingKill *m, bool is_frozen)
 {
     struct process_id process = saved_process_id(m->process);
-    /* The previous daemon may have continued a frozen process without saving that. */
-    struct stop_order order = {
-        process,
-        m->uid,
-        m->job != 0 ? m->job : process.pid,
-        m->since != NULL ? saved_job_origin(m->since) : job_origin_now(0),
-        {is_frozen ? SIGSTOP : (int)m->signal, m->event_boot_ns, m->end_boot_ns, is_frozen},
-        m->is_only_holder ? ROLE_HOLDER : ROLE_MEMBER};
+    struct stop_order order = {process,
+                               m->uid,
+                               m->job != 0 ? m->job : process.pid,
+                               m->since != NULL ? saved_job_origin(m->since) : job_origin_now(0),
+                               restore_plan(m, is_frozen),
+                               m->is_only_holder ? ROLE_HOLDER : ROLE_MEMBER};
     if (order.job == 0)
         return;
     if (m->lock != NULL && m->lock->n_pids == m->lock->n_starts)
@@ -118,7 +124,7 @@ static void restore_order(struct stopping *s, const Saved__PendingKill *m, bool 
     stopping_await_unknown(s, order.job, m->unknown_boot_ns);
 }
 
-void stopping_restore(struct stopping *s, const struct records *records, const struct options *o)
+void stopping_restore(struct stopping *s, const struct records *records)
 {
     struct arena arena;
     arena_init(&arena);
@@ -133,12 +139,12 @@ void stopping_restore(struct stopping *s, const struct records *records, const s
                                                     r.content)) != NULL) {
             plain.process = f->process;
             plain.uid = f->uid;
-            plain.end_boot_ns = STOP_NEVER;
             m = f->order != NULL ? f->order : &plain;
         }
-        if (m != NULL)
-            restore_order(s, m, f != NULL || (o->lost_freeze && m->session && !m->is_final));
-        if (m != NULL && s->saved->records != NULL) /* Several records can make one member. */
+        if (m == NULL || m->broken_lock != NULL)
+            continue;
+        restore_order(s, m, f != NULL || (m->lock != NULL && !m->is_final));
+        if (s->saved->records != NULL) /* Several records can make one member. */
             records_remove(s->saved->records, &(uint64_t){r.place});
     }
     arena_deinit(&arena);

@@ -78,7 +78,7 @@ void stopping_offer(struct stopping *s, const struct lock_job *lock, struct job_
 {
     for (unsigned i = 0; i < lock->n_successors; i++) {
         const struct member *m = member_find(s, lock->successors[i].pid);
-        if (m == NULL || m->state != MEMBER_WAITING || !stop_plan_is_final(&m->order.plan))
+        if (m == NULL || m->state != MEMBER_WAITING)
             continue;
         if (mark->event_boot_ns != m->order.plan.event_boot_ns)
             search_queue(s, lock,
@@ -118,36 +118,11 @@ void stopping_end_grace(struct stopping *s)
     const struct stopping_job *job;
     struct pending_search *p;
     TAILQ_FOREACH(p, &s->searches, link) {
-        if (stop_plan_is_final(&p->order.plan))
-            p->order.plan.kill_boot_ns = now.kill_boot_ns;
+        p->order.plan.kill_boot_ns = now.kill_boot_ns;
         saved_changed(s->saved, &p->saved);
     }
     LIST_FOREACH(job, &s->jobs, link)
         stopping_hasten(s, &(struct job_mark){.job = job->name}, now);
-}
-
-void stopping_thaw(struct stopping *s, int number)
-{
-    uint64_t now_boot_ns = clock_boot_ns(clock_system());
-    struct stop_plan plan = {number, now_boot_ns, number == SIGKILL ? now_boot_ns : STOP_NEVER,
-                             false};
-    struct pending_search *p, *next;
-    stopping_sync(s);
-    TAILQ_FOREACH_SAFE(p, &s->searches, link, next) {
-        if (p->order.plan.is_frozen && number == SIGCONT) {
-            search_free(s, p);
-        } else if (p->order.plan.is_frozen) {
-            p->order.plan = plan;
-            saved_changed(s->saved, &p->saved);
-        }
-    }
-    FOREACH_MEMBER(m, s)
-    {
-        struct stop_order order = m->order;
-        order.plan = plan;
-        if (m->order.plan.is_frozen)
-            member_order(s, order);
-    }
 }
 
 /* Order the members that were found so far.  Return: true if one of them may be signaled. */
@@ -164,9 +139,11 @@ static bool order_members(struct stopping *s, const struct pending_search *p)
         members_join(s, order.job, p->successors[0].pid);
         order.job = p->successors[0].pid;
     }
+    /* An offered lease is not lost, so it does not keep its holder in the job. */
+    enum member_role role = p->order.process.pid != 0 ? ROLE_HOLDER : holder_role(&p->lock);
     for (size_t i = 0; i < s->search.members.n; i++) {
         order.process = job_search_member(&s->search, i, &order.since);
-        order.role = order.process.pid == s->search.holder ? holder_role(&p->lock) : ROLE_MEMBER;
+        order.role = order.process.pid == s->search.holder ? role : ROLE_MEMBER;
         member_order(s, order);
         int r = is_reached ? 0 : process_signal(order.process, order.uid, 0);
         is_reached = r != -EPERM && r != -EACCES && r != -ESRCH;
@@ -179,6 +156,14 @@ static bool has_unknown_user(const struct stopping *s, const struct pending_sear
     bool is_lost_and_open = p->order.process.pid == 0 && p->lock.heirs != NULL;
     return is_lost_and_open && s->search.members.n == 0 &&
            !stopping_has_left(s, p->successors[0].pid);
+}
+
+static void await_exit(struct stopping *s, const struct pending_search *p)
+{
+    struct exiting_acquirer *e = xmalloc(sizeof *e);
+    *e = (struct exiting_acquirer){.order = p->order, .handle = p->lock.handle};
+    e->order.process = p->successors[0];
+    LIST_INSERT_HEAD(&s->exiting, e, link);
 }
 
 /* Continue the first search.  Return: false if the turn has ended before the search. */
@@ -201,8 +186,7 @@ static bool run(struct stopping *s, struct pending_search *p)
         job_search_begin(&s->search, &p->lock, n);
     }
     if (!is_done && !job_search_continue(&s->search)) {
-        s->is_late = s->search.is_long && (plan->kill_boot_ns == STOP_NEVER ||
-                                           plan->kill_boot_ns <= clock_boot_ns(clock_system()));
+        s->is_late = s->search.is_long && plan->kill_boot_ns <= clock_boot_ns(clock_system());
         if (s->is_late)
             (void)order_members(s, p);
         return false;
@@ -212,7 +196,9 @@ static bool run(struct stopping *s, struct pending_search *p)
         if (s->search.holder == 0) /* The heirs stand for their exited parent. */
             journal_receipt(s->journal, p->successors[0], 0, 0)->until_boot_ns = STOP_NEVER;
     }
-    if (!is_done && has_unknown_user(s, p))
+    if (s->search.is_acquirer_exiting && p->order.process.pid == 0)
+        await_exit(s, p);
+    else if (!is_done && has_unknown_user(s, p))
         LOG_WARN("a process may be working without its lock: the file is still open, but no member "
                  "of its job is known; find the process with 'fuser -vm MOUNTPOINT', and stop it",
                  "token=%" PRIu64 " acquirer=%u", p->lock.token, p->successors[0].pid);

@@ -23,7 +23,7 @@ static bool is_ordered_with(const struct member *child, const struct member *par
     const struct stop_plan *plan = &parent->order.plan;
     if (child == NULL || child->state == MEMBER_DONE || child->job != parent->job)
         return false;
-    return !stop_plan_is_final(plan) || child->order.plan.kill_boot_ns <= plan->kill_boot_ns;
+    return child->order.plan.kill_boot_ns <= plan->kill_boot_ns;
 }
 
 /* Add those of a member's children that are new, and free the list. */
@@ -63,24 +63,16 @@ static bool is_running(struct stopping *s, struct member *m)
     return m->state != MEMBER_DONE;
 }
 
-/* Return true if a newer order reverses this SIGSTOP or SIGCONT. */
-static bool is_reversed(const struct member *m, int number)
-{
-    return number == SIGSTOP ? m->order.plan.signal == SIGCONT
-                             : number == SIGCONT && m->order.plan.is_frozen;
-}
-
 /* Send a member's next signal.  The receipt is completed afterwards, so that a crash can repeat a
  * signal but never suppress it.  Return: the cost, in reads of /proc. */
 static long send_signal(struct stopping *s, struct member *m, uint64_t now_boot_ns)
 {
     const struct stop_order o = m->order;
     int number = m->state == MEMBER_WAITING ? o.plan.signal : SIGKILL;
-    bool halts = number == SIGKILL || number == SIGSTOP;
     if (!is_running(s, m))
         return 1;
     struct stop_receipt *receipt = journal_receipt(s->journal, o.process, 0, o.plan.event_boot_ns);
-    if (!halts && number != SIGCONT && receipt->until_boot_ns > now_boot_ns) {
+    if (number != SIGKILL && receipt->until_boot_ns > now_boot_ns) {
         if (receipt->until_boot_ns == STOP_NEVER || o.plan.kill_boot_ns <= now_boot_ns)
             member_set_state(s, m, MEMBER_RUNNING);
         return 0;
@@ -92,22 +84,17 @@ static long send_signal(struct stopping *s, struct member *m, uint64_t now_boot_
     if (cost > MEMBER_READS)
         (void)process_list_children(o.process.pid, JOB_FEW_THREADS, &late);
     stopping_sync(s);
-    /* The member may just have left, or have been thawed or frozen. */
-    if (m->order.plan.kill_boot_ns > o.plan.kill_boot_ns || is_reversed(m, number)) {
+    if (m->order.plan.kill_boot_ns > o.plan.kill_boot_ns) { /* The member has just left. */
         free(late.ids);
         return cost;
     }
     int r = process_signal(o.process, o.uid, number);
-    if (halts && r == 0) /* The process may have forked just before the signal. */
+    if (number == SIGKILL && r == 0) /* The process may have forked just before the signal. */
         (void)process_list_children(o.process.pid, JOB_FEW_THREADS, &late);
     bool is_denied = r == -EPERM || r == -EACCES;
     bool is_done = r == 0 || r == -ESRCH || r == -EINVAL || is_denied;
     receipt->until_boot_ns = is_done ? STOP_NEVER : 0;
     add_children(s, m, late);
-    /* The mount's other process may have sent the reverse signal first.  Repeating the order to
-     * freeze is safe in both cases, because the daemon thaws each job while its session is live. */
-    if (is_reversed(m, number))
-        member_order(s, number == SIGSTOP ? o : m->order);
     if (!is_done) {
         LOG_WARN_LIMITED("cannot signal the holder of a lost lock; retrying",
                          "pid=%u signal=%d error=\"%s\"", o.process.pid, number, strerror(-r));
@@ -134,9 +121,9 @@ static uint64_t due_boot_ns(const struct stopping *s, const struct member *m)
     if (m->state == MEMBER_WAITING && (m->job->n_searches == 0 || s->is_late))
         return 0;
     const struct stop_plan *plan = &m->order.plan;
-    if (m->state == MEMBER_KILLED || plan->signal == SIGKILL)
+    if (m->state == MEMBER_DONE || m->state == MEMBER_KILLED || plan->signal == SIGKILL)
         return STOP_NEVER;
-    return deadline_kill_start(plan->kill_boot_ns, stop_plan_is_final(plan) ? s->n_to_kill : 0);
+    return deadline_kill_start(plan->kill_boot_ns, s->n_to_kill);
 }
 
 /* Notice exits, and record new children while their parent is alive.  The time to kill depends on
@@ -166,7 +153,7 @@ uint64_t stopping_step(struct stopping *s)
     s->n_to_kill = 0;
     FOREACH_MEMBER(m, s)
     {
-        s->n_to_kill += m->state != MEMBER_KILLED && stop_plan_is_final(&m->order.plan);
+        s->n_to_kill += m->state == MEMBER_WAITING || m->state == MEMBER_RUNNING;
     }
     uint64_t now_boot_ns = clock_boot_ns(clock_system()), next_boot_ns = STOP_NEVER;
     FOREACH_MEMBER(m, s)
@@ -223,10 +210,15 @@ static struct member *discover(struct stopping *s, uint32_t pid, unsigned n_ance
 uint32_t stopping_note_close(struct stopping *s, uint64_t handle, uint32_t tid)
 {
     struct pending_search *p;
+    const struct exiting_acquirer *e;
     stopping_sync(s);
-    if (s->members == NULL || tid == 0)
+    if ((s->members == NULL && LIST_EMPTY(&s->exiting)) || tid == 0)
         return 0;
     uint32_t pid = process_leader_of(tid);
+    LIST_FOREACH(e, &s->exiting, link) {
+        if (e->handle == handle && e->order.process.pid == pid)
+            member_order(s, e->order);
+    }
     TAILQ_FOREACH(p, &s->searches, link) {
         if (p->lock.handle != handle)
             continue;
@@ -241,7 +233,7 @@ uint32_t stopping_note_close(struct stopping *s, uint64_t handle, uint32_t tid)
     const struct member *m = discover(s, pid, ANCESTORS_MAX);
     if (m != NULL)
         (void)follow(s, m, tid, JOB_FEW_THREADS);
-    return m != NULL && stop_plan_is_final(&m->order.plan) ? m->order.process.pid : 0;
+    return m != NULL && m->state != MEMBER_DONE ? m->order.process.pid : 0;
 }
 
 bool stopping_has_member(struct stopping *s, const struct job_mark *mark, uint32_t pid)

@@ -6,7 +6,7 @@
  *
  * | state   | meaning                            | event: next state                              |
  * |---------|------------------------------------|------------------------------------------------|
- * | WAITING | Its signal waits for the searches. | signal: RUNNING, or DONE if it only notifies   |
+ * | WAITING | Its signal waits for the searches. | signal: RUNNING                                |
  * | RUNNING | Its new children become members.   | another loss: WAITING; time to kill: KILLED    |
  * | KILLED  | It has had SIGKILL, if permitted.  | exit, also in the states above: DONE           |
  * | DONE    | Its PID only names the job.        | another order for that PID: WAITING or RUNNING |
@@ -45,13 +45,14 @@ struct stopping {
     struct member *members;    /* uthash, by PID, in the order of their discovery. */
     LIST_HEAD(, stopping_job) jobs;
     TAILQ_HEAD(, pending_search) searches;
-    struct job_search search; /* For the first of `searches`. */
-    uint64_t n_queued;        /* Searches so far. */
-    uint64_t n_cached;        /* `search` has read nothing before this many were queued. */
-    bool has_new_members;     /* Their other locks have not been offered. */
-    bool is_late;             /* The search is long, and no grace period gives it time. */
-    size_t n_to_kill;         /* The members whose SIGKILL was outstanding at the last step. */
-    uint32_t next_polled;     /* A PID, or 0 for the first member. */
+    LIST_HEAD(, exiting_acquirer) exiting; /* Not saved. */
+    struct job_search search;              /* For the first of `searches`. */
+    uint64_t n_queued;                     /* Searches so far. */
+    uint64_t n_cached;    /* `search` has read nothing before this many were queued. */
+    bool has_new_members; /* Their other locks have not been offered. */
+    bool is_late;         /* The search is long, and no grace period gives it time. */
+    size_t n_to_kill;     /* The members whose SIGKILL was outstanding at the last step. */
+    uint32_t next_polled; /* A PID, or 0 for the first member. */
     uint64_t poll_boot_ns;
 
     /* The supervisor sets the two flags. */
@@ -69,7 +70,7 @@ void stopping_init(struct stopping *s,
 void stopping_deinit(struct stopping *s);
 
 /* Load the jobs of a previous daemon, and the journal's later orders. */
-void stopping_restore(struct stopping *s, const struct records *records, const struct options *o);
+void stopping_restore(struct stopping *s, const struct records *records);
 
 /* Take over the orders that the mount's other process has written to the journal. */
 void stopping_sync(struct stopping *s);
@@ -94,9 +95,6 @@ void stopping_offer(struct stopping *s, const struct lock_job *lock, struct job_
 /* Let a job last until `until_boot_ns`, because it may have members that cannot be found. */
 void stopping_await_unknown(struct stopping *s, uint32_t job, uint64_t until_boot_ns);
 
-/* Send SIGCONT or SIGKILL to the frozen jobs. */
-void stopping_thaw(struct stopping *s, int number);
-
 /* Send SIGTERM to a `holdfast run` once, after the searches.  Return: true if this call has sent it. */
 bool stopping_terminate_run(struct stopping *s,
                             struct process_id run,
@@ -119,14 +117,14 @@ uint64_t stopping_deadline_boot_ns(const struct stopping *s);
 void stopping_finish(struct stopping *s);
 
 /* Call while the thread `tid` closes a descriptor, which is the last chance to find its children.
- * Return: the PID of its process if that is certain to be ended, or 0. */
+ * Return: the PID of its process if that is a member, or 0. */
 uint32_t stopping_note_close(struct stopping *s, uint64_t handle, uint32_t tid);
 
 /* Call after the last close of an open file.  Any descriptor of the file then belongs to another open. */
 void stopping_note_release(struct stopping *s, uint64_t handle);
 
-/* Return true if a process will be killed only because it holds flock or fcntl locks, or if it is not a
- * member, but the supervisor may be about to make it one. */
+/* Return true if a process will be killed only because it has lost flock or fcntl locks, or if it is
+ * not a member, but the supervisor may be about to make it one. */
 bool stopping_may_leave(struct stopping *s, uint32_t pid);
 
 /* Spare such a process, and the children that it starts from now on.

@@ -1,5 +1,8 @@
 #include "fs/loss/holder_leave.h"
 
+#include "fs/loss/revalidate.h"
+#include "fs/loss/stop_confirm.h"
+
 #include <stdlib.h>
 
 /* A holder with more stays a member, because one turn reads them all. */
@@ -10,18 +13,26 @@ static bool is_stopped(const struct lock_owner *l)
     if (l->lost || l->adopted != NULL || l->reinstate_by_boot_ns != 0)
         return true;
     /* A previous daemon may have signaled the loss of a restored lock without saving it. */
-    bool is_restored = l->place == PLACE_UNKNOWN;
+    bool is_unchecked = l->place == PLACE_UNKNOWN && revalidate_is_checking(l->file->fs);
     return l->ranges.n > 0 &&
-           (is_restored || l->mark.is_evicted || !client_session_live(l->file->fs->client));
+           (is_unchecked || l->mark.is_evicted || !client_session_live(l->file->fs->client));
 }
 
-/* Return the position of a process among those that can hold the lock, or their number. */
-static unsigned successor_index(const struct lock_owner *l, uint32_t pid)
+/* Return the position of a process among those that can hold a lock, or their number. */
+static unsigned successor_index(const struct process_id *successors, unsigned n, uint32_t pid)
 {
     unsigned i = 0;
-    while (i < l->n_successors && l->successors[i].pid != pid)
+    while (i < n && successors[i].pid != pid)
         i++;
     return i;
+}
+
+/* Return true if `pid` is the first of a lock's successors that still runs. */
+static bool
+is_holder(const struct fs *fs, const struct process_id *successors, unsigned n, uint32_t pid)
+{
+    unsigned i = successor_index(successors, n, pid);
+    return i < n && successors_first_alive(fs->processes, successors, i).pid == 0;
 }
 
 /* Return true if an open file has a lost lock that `pid` can hold, and that is not unlocked. */
@@ -32,7 +43,8 @@ static bool has_lost_lock(const struct handle *h, uint32_t pid)
     if (h->closed || h->awaits_job)
         return false;
     FOREACH_LINKED_OWNER(l, h) {
-        if (is_stopped(l) && !l->is_unlocked && successor_index(l, pid) < l->n_successors)
+        if (is_stopped(l) && !l->is_unlocked &&
+            successor_index(l->successors, l->n_successors, pid) < l->n_successors)
             return true;
         has_lost_owner |= l->lost || l->is_unlocked;
     }
@@ -73,13 +85,20 @@ static void mark_other_locks(struct fs *fs, uint32_t pid)
 {
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         FOREACH_OWNER(l, f) {
-            unsigned i = successor_index(l, pid);
-            if (l->ranges.n == 0 || i == l->n_successors ||
-                successors_first_alive(fs->processes, l->successors, i).pid != 0)
+            if (l->ranges.n == 0 || !is_holder(fs, l->successors, l->n_successors, pid))
                 continue;
             stopping_mark(&fs->stopping, &l->mark, pid);
             lock_owner_changed(l);
         }
+    }
+    for (struct lease *h = fs->leases.by_token; h != NULL; h = h->hh.next) {
+        if (h->state != LEASE_LIVE)
+            continue;
+        struct lock_job job = lease_job_describe(h);
+        if (job.keeper.pid != pid && !is_holder(fs, job.successors, job.n_successors, pid))
+            continue;
+        stopping_mark(&fs->stopping, &h->job.mark, pid);
+        lease_changed(h);
     }
 }
 
@@ -87,27 +106,66 @@ void holder_leave_after_close(struct fs *fs, uint32_t pid)
 {
     struct descriptors d = {.pid = pid};
     uint64_t now_boot_ns = clock_boot_ns(clock_system());
-    if (pid != 0 && stopping_may_leave(&fs->stopping, pid) && !has_unclosed_lock(fs, pid) &&
-        !may_have_lost_lock(fs, &d) && stopping_leave(&fs->stopping, pid, now_boot_ns))
+    if (pid == 0 || !stopping_may_leave(&fs->stopping, pid))
+        return;
+    if (!has_unclosed_lock(fs, pid) && !may_have_lost_lock(fs, &d) &&
+        stopping_leave(&fs->stopping, pid, now_boot_ns)) {
         mark_other_locks(fs, pid);
+    } else if (revalidate_is_checking(fs)) {
+        id_list_add(&fs->leaving, pid);
+        pid_list_compact(&fs->leaving);
+    }
     free(d.list);
     free(d.unread.ids);
+}
+
+void holder_leave_after_checks(struct fs *fs)
+{
+    while (fs->leaving.n > 0 && !fs->closed && !revalidate_is_checking(fs))
+        holder_leave_after_close(fs, fs->leaving.ids[--fs->leaving.n]);
+}
+
+static void mark_if_left(struct fs *fs, const struct process_id *successors, unsigned n)
+{
+    for (unsigned i = 0; i < n; i++) {
+        if (stopping_has_left(&fs->stopping, successors[i].pid))
+            mark_other_locks(fs, successors[i].pid);
+    }
 }
 
 void holder_leave_restored(struct fs *fs)
 {
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
-        FOREACH_OWNER(l, f) {
-            for (unsigned i = 0; i < l->n_successors; i++) {
-                if (stopping_has_left(&fs->stopping, l->successors[i].pid))
-                    mark_other_locks(fs, l->successors[i].pid);
-            }
-        }
+        FOREACH_OWNER(l, f)
+            mark_if_left(fs, l->successors, l->n_successors);
+    }
+    for (const struct lease *h = fs->leases.by_token; h != NULL; h = h->hh.next) {
+        mark_if_left(fs, h->successors, h->n_successors);
+        mark_if_left(fs, h->job.renewers, h->job.n_renewers);
     }
 }
 
-void holder_leave_on_unlock(struct lock_owner *l, const struct lock_want *want)
+/* A loss detaches an owner that has a request in flight.  Only a new owner can then record that the
+ * descriptor is unlocked.  Return: that owner, or NULL. */
+static struct lock_owner *
+replace_owner(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want)
 {
+    const struct fuse_ctx *caller = fuse_req_ctx(req);
+    if (!h->lost || !h->was_locked || want->start != 0 || want->end != RANGE_END)
+        return NULL;
+    struct process_id process = process_of_thread(h->fs->processes, (uint32_t)caller->pid);
+    struct lock_owner *l = lock_owner_new(h, want->kind, owner, process);
+    lock_owner_set_process(l, caller->uid, process);
+    return l;
+}
+
+void holder_leave_on_unlock(fuse_req_t req,
+                            struct handle *h,
+                            uint64_t owner,
+                            const struct lock_want *want)
+{
+    struct lock_owner *l = lock_owner_find_to_release(h, want->kind, owner);
+    l = l != NULL ? l : replace_owner(req, h, owner, want);
     if (l == NULL || !flock_unlocks_all(l, want))
         return;
     struct open_trace *t = open_trace_find(&l->file->fs->traces, l->handle->number);
@@ -118,6 +176,7 @@ void holder_leave_on_unlock(struct lock_owner *l, const struct lock_want *want)
     l->is_unlocked = true;
     lock_owner_changed(l);
     stopping_cancel(&l->file->fs->stopping, l->handle->number, l->process);
+    stop_confirm_check(h->fs);
     /* The holder can be an ancestor, as after `flock 9` in a shell. */
     for (unsigned i = 0; i < l->n_successors; i++)
         holder_leave_after_close(l->file->fs, l->successors[i].pid);

@@ -12,7 +12,14 @@ void holder_leave_after_close(struct fs *fs, uint32_t pid);
  * and died before it saved the marks on that holder's other locks. */
 void holder_leave_restored(struct fs *fs);
 
-/* Call before an unlock starts, whatever its result will be.  `l` may be NULL. */
-void holder_leave_on_unlock(struct lock_owner *l, const struct lock_want *want);
+/* Call when revalidate_is_checking() may have become false.  A holder that has given up its lost locks
+ * during the check leaves now if its other locks are valid. */
+void holder_leave_after_checks(struct fs *fs);
+
+/* Call before an unlock starts, whatever its result will be.  @owner: the kernel's ID. */
+void holder_leave_on_unlock(fuse_req_t req,
+                            struct handle *h,
+                            uint64_t owner,
+                            const struct lock_want *want);
 
 #endif

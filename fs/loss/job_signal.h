@@ -10,10 +10,8 @@ void job_signal_init(struct fs *fs, struct job_journal *journal);
 bool job_signal_applies(const struct fs *fs, const struct lease *lease);
 
 /* Return the plan for a lost lease or, if `lease` is NULL, for a lock of the session. */
-struct stop_plan job_signal_plan(const struct fs *fs,
-                                 const struct lease *lease,
-                                 enum loss_reason reason,
-                                 bool may_resume);
+struct stop_plan
+job_signal_plan(const struct fs *fs, const struct lease *lease, enum loss_reason reason);
 
 /* Queue the job of a lock. */
 void job_signal_lock(struct lock_owner *l, struct stop_plan plan);

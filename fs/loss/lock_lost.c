@@ -6,6 +6,7 @@
 #include "fs/loss/job_signal.h"
 #include "fs/loss/lost_walk.h"
 #include "fs/loss/revalidate.h"
+#include "fs/loss/stop_confirm.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/client/resume.h"
 #include "raftstore/wire/pack.h"
@@ -80,7 +81,7 @@ static void signal_session(struct fs *fs)
 {
     if (!job_signal_applies(fs, NULL) || fs->lock_files == NULL)
         return;
-    struct stop_plan plan = job_signal_plan(fs, NULL, session_loss_cause(fs).reason, true);
+    struct stop_plan plan = job_signal_plan(fs, NULL, session_loss_cause(fs).reason);
     bool has_ended = client_info(fs->client).session_id == 0;
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         FOREACH_OWNER(l, f) {
@@ -93,14 +94,6 @@ static void signal_session(struct fs *fs)
                 job_signal_lock(l, plan);
         }
     }
-    job_signal_send(fs, fs->options->grace_ms == 0);
-}
-
-static void thaw(struct fs *fs, int number)
-{
-    if (!fs->options->lost_freeze && fs->stopping.members == NULL)
-        return;
-    stopping_thaw(&fs->stopping, number);
     job_signal_send(fs, false);
 }
 
@@ -144,6 +137,8 @@ static void on_resumed(struct pass *pass, struct lock_owner *l)
 static void on_ended(struct pass *pass, struct lock_owner *l)
 {
     on_lost(pass, l); /* Does nothing if the loss is already known. */
+    if (client_session_ended_early(pass->fs->client)) /* An operator may have broken the session. */
+        stop_confirm_add_lock(l);
     lose(l);
     lock_owner_uncover(l);
     if (l->covers != NULL)
@@ -162,7 +157,6 @@ void lock_lost_session(struct fs *fs, enum client_session_event event)
         each(fs, on_lost);
     } else if (event == CLIENT_SESSION_RESUMED) {
         each(fs, on_resumed);
-        thaw(fs, SIGCONT);
         flock_session_resumed(fs);
     } else if (event == CLIENT_SESSION_ENDED) {
         if (client_session_ended_early(fs->client)) { /* The host's clock may have been paused. */
@@ -171,7 +165,6 @@ void lock_lost_session(struct fs *fs, enum client_session_event event)
         }
         signal_session(fs);
         each(fs, on_ended);
-        thaw(fs, SIGKILL);
         flock_session_ended(fs);
     }
 }
@@ -221,7 +214,7 @@ static void give_up(struct fs *fs, struct lock_owner *l, struct loss_cause cause
     struct process_id process = process_of(l);
     bool is_stopping = lock_owner_awaits_job(l);
     if (has_job && job_signal_applies(fs, NULL)) {
-        struct stop_plan plan = job_signal_plan(fs, NULL, cause.reason, false);
+        struct stop_plan plan = job_signal_plan(fs, NULL, cause.reason);
         if (!l->lost ||
             plan.signal == SIGKILL) /* Otherwise the job got its signal with the session. */
             job_signal_lock(l, plan);
@@ -235,6 +228,8 @@ static void give_up(struct fs *fs, struct lock_owner *l, struct loss_cause cause
         fs->loss.on_real_loss(fs, l->uid, cause.reason);
         fence_note_loss(l, process);
     }
+    if (cause.reason == LOSS_BROKEN || cause.reason == LOSS_UNKNOWN)
+        stop_confirm_add_lock(l);
     lose(l);
     flock_release_owner(l); /* Releases any remaining ranges; may free `l`. */
 }
@@ -281,8 +276,7 @@ void lock_lost_by_rename(struct fs *fs, const struct target *name)
     LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next) {
         if (!lock_owner_holds(l) && !flock_has_sent_command(l))
             continue;
-        /* A frozen process has not been notified, so it must not continue without its lock. */
-        if (!l->lost || fs->options->lost_freeze) {
+        if (!l->lost) {
             give_up(fs, l, loss_cause(LOSS_UNCONFIRMED), !flock_only_waits(l));
             continue;
         }
@@ -309,6 +303,17 @@ static void on_taken_away(struct fs *fs, const Hf__Event *event, enum loss_reaso
         /* The next iteration finds any other local owner that relied on the same hold. */
         lock_lost(fs, l,
                   (struct loss_cause){.reason = reason, .broken_by = pack_bytes(event->broken_by)});
+}
+
+static void on_broken(struct fs *fs, const Hf__Event *event)
+{
+    struct bytes owner = pack_bytes(event->owner);
+    const struct lock_owner *l = lock_owner_with_text(fs, owner);
+    bool is_lock = event->kind == LOCK_KIND_FLOCK || event->kind == LOCK_KIND_POSIX;
+    /* The break may have overtaken the release of a lock that its holder has given up. */
+    if (is_lock && l == NULL && owner_is_of(&fs->namer, owner))
+        stop_confirm_add_released(fs, event);
+    on_taken_away(fs, event, LOSS_BROKEN);
 }
 
 /* Handle a hold that has moved with the file `event->file_id`. */
@@ -357,7 +362,7 @@ void lock_lost_on_event(struct fs *fs, const Hf__Event *event)
     if (ended && event->code == LOCK_RELEASED)
         on_released(fs, event);
     else if (ended && event->code == LOCK_BROKEN)
-        on_taken_away(fs, event, LOSS_BROKEN);
+        on_broken(fs, event);
     else if (event->type == LOCK_EFFECT_RENAMED)
         on_renamed(fs, event);
 }
@@ -389,10 +394,14 @@ void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause)
     /* The mount no longer renews a lease that has ended, but may have to cut its grace period short. */
     bool is_stopping = cause.reason == LOSS_UNCONFIRMED && h->grace_ms != 0 &&
                        stopping_keeps(&fs->stopping, &h->job.mark);
-    if ((job_signal_applies(fs, h) || is_stopping) && (!fs->closed || fs->ending == LOSS_NONE)) {
-        job_signal_lease(fs, h, job_signal_plan(fs, h, cause.reason, false));
+    bool stops =
+        (job_signal_applies(fs, h) || is_stopping) && (!fs->closed || fs->ending == LOSS_NONE);
+    if (stops)
+        job_signal_lease(fs, h, job_signal_plan(fs, h, cause.reason));
+    if (cause.reason == LOSS_BROKEN || cause.reason == LOSS_UNKNOWN)
+        stop_confirm_add_lease(fs, h, cause.newest_token);
+    if (stops)
         job_signal_send(fs, cause.reason == LOSS_UNCONFIRMED);
-    }
     if (h->lost || h->is_reported) /* Only the grace period of a reported loss has ended. */
         return;
     uint32_t pid = h->n_successors > 0 ? h->successors[0].pid : 0;
@@ -416,8 +425,6 @@ void lock_lost_close(struct fs *fs)
         if (h->state == LEASE_LIVE && auto_renew_is_active(h))
             lease_report_loss(fs, h, loss_cause(LOSS_UNMOUNTED));
     }
-    /* Kill the frozen processes, because no daemon will be left to resume them. */
-    stopping_thaw(&fs->stopping, SIGKILL);
 }
 
 void fs_on_gap(struct fs *fs)

@@ -2,13 +2,10 @@
  * can grant the lock to another client.
  *
  * When no keepalive is acknowledged within the session's TTL, every lock of the session is in
- * doubt. Handles return ESTALE; `lost=SIGNAL` signals each lock's job, and `lost=freeze` stops
- * it. If the session resumes, the cluster has kept all its holds: locks whose program was not
- * notified are valid again, frozen processes continue, and the other locks are released. If the
- * session has ended, all its locks are lost permanently and frozen processes are killed.
- *
- * With `grace=`, a signaled process is killed when the grace period ends (fs/job/stopping.h),
- * and a resumed session keeps its locks until their job has exited. */
+ * doubt. Handles return ESTALE, and the mount stops each lock's job (fs/job/stopping.h) unless it
+ * has `noprotect`. If the session resumes, the cluster has kept all its holds: locks whose program
+ * was not notified are valid again, and the others are released once their job has exited. If the
+ * session has ended, all its locks are lost permanently. */
 #ifndef HOLDFAST_FS_LOSS_LOCK_LOST_H
 #define HOLDFAST_FS_LOSS_LOCK_LOST_H
 
@@ -39,7 +36,7 @@ void lock_lost_by_rename(struct fs *fs, const struct target *name);
 /* Handle an event that reports a lock of this mount as broken, renamed or released. */
 void lock_lost_on_event(struct fs *fs, const Hf__Event *event);
 
-/* Report a lost lease, and signal its process if the mount option `lost=` is set. */
+/* Report a lost lease, and stop its job if `lost_scope=` includes the lease. */
 void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause);
 
 /* At unmount, report as lost the session's locks, which other clients can acquire immediately, and

@@ -26,6 +26,7 @@ typedef void (*revalidate_gone_cb)(struct fs *fs, struct lock_owner *l, struct l
 struct revalidation_queue {
     struct revalidation_list waiting; /* Checks that have not been sent yet. */
     unsigned n_in_flight;             /* Number of queries in flight. */
+    unsigned n_suspects;              /* Unfinished checks of lock owners after missed events. */
     uv_timer_t again;                 /* Retry delay; no query is sent while it runs. */
     bool closed;
     /* Called when the cluster lacks a range of this lock owner. May free `l`. */
@@ -44,6 +45,9 @@ void revalidate_clear(struct revalidation_queue *all);
 /* Queue a check of a lock owner's ranges. The check is skipped if the owner holds nothing when its
  * turn comes. */
 void revalidate_lock_owner(struct fs *fs, struct lock_owner *l, enum loss_reason reason);
+
+/* Return true if the mount may have missed the loss of a flock or fcntl lock, and is still checking. */
+bool revalidate_is_checking(const struct fs *fs);
 
 /* Queue a check that the cluster still has this lease. */
 void revalidate_lease(struct fs *fs, const struct lease *h);

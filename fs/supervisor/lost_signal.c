@@ -7,7 +7,6 @@
 #include "raftstore/wire/pack.h"
 
 #include <poll.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -16,12 +15,10 @@
 #define BUSY_NS     (50 * NS_PER_MS)
 #define WAIT_MAX_MS 100u /* The timeout of poll(2) does not advance during a suspend. */
 
-enum holder_kind { HOLDER_SESSION, HOLDER_KEPT_LEASE, HOLDER_LEASE };
-
 struct holder {
     uint64_t deadline_boot_ns;
     uint64_t grace_ms;
-    enum holder_kind kind;
+    bool outlasts_mount; /* The holder renews the lease, and can do so through the next mount. */
     struct lock_job job;
     struct job_mark mark;
     struct process_id *successors; /* Those of `job`.  Owned. */
@@ -60,14 +57,14 @@ static bool is_auto_renewed(const Saved__Lease *m)
 
 static void add_locker(struct holders *h, const Saved__LockOwner *m, struct holder session)
 {
+    if (stop_plan_spares(h->options, session.grace_ms, 0) && m != NULL && m->adopted == 0)
+        return;
     if (!has_valid_ranges(m) || m->n_successor_pids != m->n_successor_starts)
         return;
     if (m->is_unlocked || m->is_closed)
         return;
-    if (m->reinstate_by_boot_ns != 0 && m->reinstate_by_boot_ns < session.deadline_boot_ns) {
+    if (m->reinstate_by_boot_ns != 0 && m->reinstate_by_boot_ns < session.deadline_boot_ns)
         session.deadline_boot_ns = m->reinstate_by_boot_ns;
-        session.kind = HOLDER_KEPT_LEASE;
-    }
     session.job =
         (struct lock_job){.token = m->token, .origin = saved_job_origin(m->origin), .uid = m->uid};
     session.successors = saved_successors_take(m->successor_pids, m->n_successor_pids,
@@ -80,7 +77,7 @@ static void add_locker(struct holders *h, const Saved__LockOwner *m, struct hold
     add(h, session, saved_files_find(&h->files, m->handle));
 }
 
-static void add_lease(struct holders *h, const Saved__Lease *m)
+static void add_lease(struct holders *h, const Saved__Lease *m, struct holder session)
 {
     if (m == NULL || m->state != LEASE_LIVE)
         return;
@@ -88,11 +85,14 @@ static void add_lease(struct holders *h, const Saved__Lease *m)
         m->n_successor_pids != m->n_successor_starts || m->n_renewer_pids != m->n_renewer_starts;
     if (is_corrupt || !stop_plan_applies(h->options, is_auto_renewed(m)))
         return;
+    if (session.deadline_boot_ns != 0 &&
+        stop_plan_spares(h->options, session.grace_ms, m->grace_ms + m->reserved_ms))
+        return;
     bool capped = m->cap_boot_ns != 0 && m->cap_boot_ns < m->until_boot_ns;
     struct holder lease = {
         .deadline_boot_ns = capped ? m->cap_boot_ns : m->until_boot_ns,
         .grace_ms = m->grace_ms + m->reserved_ms,
-        .kind = is_auto_renewed(m) ? HOLDER_KEPT_LEASE : HOLDER_LEASE,
+        .outlasts_mount = !is_auto_renewed(m),
         .job = {.token = m->token,
                 .origin = saved_job_origin(m->origin),
                 .uid = m->n_renewer_pids > 0 ? m->renewer_uid : m->uid,
@@ -140,7 +140,7 @@ static void sort_holders(struct holders *h)
         if (at.token != 0) {
             at.deadline_boot_ns = lease.deadline_boot_ns;
             at.grace_ms = lease.grace_ms;
-            at.kind = lease.kind;
+            at.outlasts_mount = lease.outlasts_mount;
         }
         h->list[n++] = at;
     }
@@ -152,11 +152,11 @@ static void load(struct holders *h, const struct records *records)
 {
     struct arena arena;
     struct record r = {0};
-    stopping_restore(&h->stopping, records, h->options);
+    stopping_restore(&h->stopping, records);
     h->step_boot_ns = h->stopping.members != NULL ? 0 : STOP_NEVER;
     if (!stop_plan_applies(h->options, true))
         return;
-    struct holder session = {.kind = HOLDER_SESSION};
+    struct holder session = {0};
     session.deadline_boot_ns = client_records_deadline_boot_ns(records, &session.grace_ms);
     saved_files_load(&h->files, records);
     arena_init(&arena);
@@ -167,7 +167,8 @@ static void load(struct holders *h, const struct records *records)
                 (Saved__LockOwner *)pack_parse(&arena, &saved__lock_owner__descriptor, r.content),
                 session);
         else if (r.kind == SAVED_LEASE)
-            add_lease(h, (Saved__Lease *)pack_parse(&arena, &saved__lease__descriptor, r.content));
+            add_lease(h, (Saved__Lease *)pack_parse(&arena, &saved__lease__descriptor, r.content),
+                      session);
         arena_reset(&arena);
     }
     arena_deinit(&arena);
@@ -270,8 +271,7 @@ stop(struct holders *h, struct holder *holder, enum loss_reason reason, uint64_t
 {
     struct stop_cause cause = {.reason = reason,
                                .deadline_boot_ns = holder->deadline_boot_ns,
-                               .grace_ms = holder->grace_ms,
-                               .may_resume = holder->kind == HOLDER_SESSION};
+                               .grace_ms = holder->grace_ms};
     stopping_add(&h->stopping, &holder->job, &holder->mark,
                  stop_plan(h->options, cause, now_boot_ns));
     h->step_boot_ns = 0;
@@ -343,12 +343,11 @@ void lost_signal_send_final(struct holders *h)
     if (h->live_fd >= 0) /* A heartbeat has replaced the list. */
         reload(h, now_boot_ns);
     for (size_t i = h->n_signaled; i < h->n; i++) {
-        if (h->list[i].kind != HOLDER_LEASE)
+        if (!h->list[i].outlasts_mount)
             stop(h, &h->list[i], LOSS_UNMOUNTED, now_boot_ns);
     }
     if (h->stopping.members == NULL)
         return;
-    stopping_thaw(&h->stopping, SIGKILL);
     while (stopping_step(&h->stopping) == 0) {
     }
 }
@@ -361,7 +360,6 @@ void lost_signal_finish(struct holders *h)
 
 void lost_signal_hand_over(struct holders *h)
 {
-    if ((h->n_signaled > 0 || h->journal->n_orders > h->journal->n_saved) &&
-        !h->options->lost_freeze)
+    if (h->n_signaled > 0 || h->journal->n_orders > h->journal->n_saved)
         lost_signal_finish(h);
 }

@@ -26,28 +26,26 @@ TEST(test_late_plan_kills_before_the_next_grant)
 
 TEST(test_cause_selects_the_signal)
 {
-    const struct options none = {0}, hup = {.lost_signal = SIGHUP},
-                         freeze = {.lost_freeze = true, .grace_ms = 5000};
+    const struct options none = {.is_unprotected = true},
+                         hup = {.lost_signal = SIGHUP, .grace_ms = 5000};
     const struct {
         const struct options *options;
         struct stop_cause cause;
         int signal;
-        bool is_final;
+        uint64_t kill_s;
     } cases[] = {
-        {&hup, {.reason = LOSS_BROKEN}, SIGHUP, false},
-        {&hup, {.reason = LOSS_UNCONFIRMED}, SIGHUP, false},
-        {&hup, {.reason = LOSS_SHUTDOWN}, SIGHUP, true},
-        {&term, {.reason = LOSS_UNCONFIRMED}, SIGKILL, true},
-        {&term, {.reason = LOSS_EXPIRED, .is_host_stopping = true}, SIGTERM, true},
-        {&none, {.reason = LOSS_SHUTDOWN}, SIGTERM, true},
-        {&none, {.reason = LOSS_EXPIRED, .is_host_stopping = true}, SIGKILL, true},
-        {&freeze, {.reason = LOSS_EXPIRED, .may_resume = true}, SIGSTOP, false},
-        {&freeze, {.reason = LOSS_BROKEN}, SIGKILL, true},
+        {&hup, {.reason = LOSS_BROKEN, .grace_ms = 5000}, SIGHUP, 5},
+        {&hup, {.reason = LOSS_BROKEN}, SIGHUP, 0},
+        {&hup, {.reason = LOSS_SHUTDOWN}, SIGHUP, 5},
+        {&term, {.reason = LOSS_UNCONFIRMED, .grace_ms = 5000}, SIGKILL, 0},
+        {&term, {.reason = LOSS_UNKNOWN, .grace_ms = 5000, .is_past_grace = true}, SIGTERM, 0},
+        {&none, {.reason = LOSS_SHUTDOWN}, SIGTERM, 20},
+        {&none, {.reason = LOSS_EXPIRED}, SIGKILL, 0},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct stop_plan p = stop_plan(cases[i].options, cases[i].cause, NOW_NS);
         assert_int_equal(p.signal, cases[i].signal);
-        assert_int_equal(stop_plan_is_final(&p), cases[i].is_final);
+        assert_int_equal((p.kill_boot_ns - NOW_NS + NS_PER_S / 2) / NS_PER_S, cases[i].kill_s);
     }
 }
 

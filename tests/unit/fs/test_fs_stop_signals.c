@@ -106,7 +106,7 @@ void search_free(struct stopping *s, struct pending_search *p)
     assert_null(p);
 }
 
-const struct saved_type member_saved_type, frozen_saved_type;
+const struct saved_type member_saved_type;
 
 /* ---- Tests ---- */
 
