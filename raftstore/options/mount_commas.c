@@ -18,7 +18,8 @@
     "noguard guard_required take_over remount ro noexec noatime sync dirsync rw exec atime "       \
     "relatime async suid nosuid dev nodev auto noauto user nouser users owner group _netdev "      \
     "nofail diratime nodiratime strictatime norelatime lazytime nolazytime iversion noiversion "   \
-    "nowaitdirs protect mand nomand silent loud nosymfollow defaults default_permissions"
+    "nowaitdirs protect noprotect mand nomand silent loud nosymfollow defaults "                   \
+    "default_permissions"
 
 /* Return whether `word` is in the space-separated `names` or is an x- option. A hyphen matches an
  * underscore. */

@@ -83,7 +83,7 @@ def main(t: Test, defaults: tuple[str, ...] = ()) -> None:
     os.mkdir(reference)
     with contextlib.closing(Pool(t.program("differential_worker"))) as pool:
         setup = Setup(pool, (), reference, False, False, arguments.timeout,
-                      lambda path, token: client.command("break", [path.encode()], f8=int(token)))
+                      lambda path, token: client.command("break", [path.encode()], f2=1 << 25, f8=int(token)))
         findings = Findings(setup, arguments.keep_going)
         for name, depth in arguments.scenes:
             scene = SCENES[name]

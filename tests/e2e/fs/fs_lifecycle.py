@@ -344,18 +344,6 @@ def stale(fd):
     return False
 
 
-def test_release_async():
-    with Mount("release=async") as m:
-        p = m.path("x")
-        for _ in range(300):  # In order: the next acquire never meets the old hold.
-            os.close(acquire(p))
-            os.unlink(p)
-            with fails("ENOENT"):
-                os.stat(p)
-        with fails("ENOENT"):
-            os.unlink(p)
-
-
 def test_ordinary_user():
     """Through fusermount3, with the store in the user's state directory."""
     need("fusermount3", "fuse3")

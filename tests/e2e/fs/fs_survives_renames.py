@@ -74,11 +74,11 @@ def test_rename_timeout_loses_the_lock():
         check_upgrade_fails(fd, other, answers)
 
 
-def test_rename_timeout_kills_a_frozen_holder():
-    """With lost=freeze the holder is killed, because a resumed session would continue it without its lock."""
+def test_rename_timeout_stops_the_holder():
+    """The holder is stopped, because a resumed session would continue it without its lock."""
     program = ("import fcntl, os, signal, sys; fcntl.flock(os.open(sys.argv[1], os.O_CREAT | os.O_RDWR), fcntl.LOCK_EX)"
                "\ntry: os.rename(*sys.argv[1:])\nfinally: signal.pause()")
-    with mounted("lost=freeze,session_ttl=3s,timeout=6s") as (m, _, answers):
+    with mounted("lost=KILL,session_ttl=3s,timeout=6s") as (m, _, answers):
         answers.keep_behind("old", "new")
         with subprocess.Popen([sys.executable, "-c", program, m.path("old"), m.path("new")]) as holder:
             try:

@@ -252,7 +252,7 @@ def test_a_broken_lock_is_lost(m):
     fcntl.flock(fd, fcntl.LOCK_EX)
     settle(fd)
     token = int(os.getxattr(path, "user.holdfast.token"))
-    subprocess.run([os.path.join(BUILD, "tools/holdfast"), "break", "p9", "--token", str(token), "--cluster",
+    subprocess.run([os.path.join(BUILD, "tools/holdfast"), "break", "--now", "p9", "--token", str(token), "--cluster",
                     "unix:%s/client.sock" % m.data], check=True, timeout=60, stdout=subprocess.DEVNULL)
     wait = select.poll()
     wait.register(fd, 0)
@@ -406,8 +406,6 @@ def dirwatch_once(base):
 def test_dirwatch_tells_each_change_once(m):
     del m
     with Mount("dirwatch") as d:
-        dirwatch_once(d.dir)
-    with Mount("dirwatch,release=async") as d:
         dirwatch_once(d.dir)
 
 

@@ -180,10 +180,11 @@ class Race:
         return Client("127.0.0.1", self.port)
 
     def break_lock(self, host, name):
+        """Free a lock without waiting for its holder, like `holdfast break --now`."""
         with self.client() as client:
             client.open_session()
             (token,) = client.tokens(host.lock_name(name))
-            assert client.command("break", [host.lock_name(name)], f8=token)["code"] == "ok"
+            assert client.command("break", [host.lock_name(name)], f2=1 << 25, f8=token)["code"] == "ok"
 
     def expire_session(self):
         """Partition the gated mount, which must have SHORT_SESSION, and wait until its session has expired."""

@@ -179,7 +179,7 @@ def renew_checks_a_lock_without_a_file(a, b):
 def lost_lock_is_not_reported_as_busy(a, b):
     """A loop that retries on one descriptor would otherwise never stop."""
     fd = a.flock("job")
-    a.mount.cluster.cli("break", a.lock_name("job"), "--token", b.token("job"))
+    a.mount.cluster.cli("break", "--now", a.lock_name("job"), "--token", b.token("job"))
 
     def is_lost():
         try:
