@@ -106,7 +106,8 @@ bool owner_is_of(const struct owner_namer *n, struct bytes text)
     char lease[12], lock[12];
     (void)snprintf(lease, sizeof lease, "/%08" PRIx32 "-", n->nonce);
     (void)snprintf(lock, sizeof lock, "/s%08" PRIx32 "/", n->nonce);
-    if (text.data == NULL || text.size == 0)
+    /* A stop hold belongs to the cluster, although its owner contains that of the broken hold. */
+    if (text.data == NULL || text.size == 0 || bytes_has_prefix(text, LOCK_STOP_PREFIX))
         return false;
     return memmem(text.data, text.size, lease, strlen(lease)) != NULL ||
            memmem(text.data, text.size, lock, strlen(lock)) != NULL;
