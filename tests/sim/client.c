@@ -273,6 +273,14 @@ static bool visit_some(void *arg, const struct lock_hold_view *h)
     return s->token == 0 || world_chance(s->world, 500);
 }
 
+uint32_t client_meddling_flags(struct world *w, uint32_t op)
+{
+    const struct lock_table *t = world_table(w);
+    if (t == NULL || lock_level(t) < LOCK_LEVEL_STOPS || !world_chance(w, 400))
+        return 0;
+    return op == LOCK_OP_BREAK ? LOCK_F_NOW : op == LOCK_OP_RELEASE ? LOCK_F_IDLE : 0;
+}
+
 /* Break, release or renew another client's hold, as an operator or script can. The holder may be
  * partitioned. */
 static void ask_meddle(struct world *w, struct client *c, unsigned path)
@@ -296,6 +304,7 @@ static void ask_meddle(struct world *w, struct client *c, unsigned path)
     m.paths = paths;
     m.token = some.token;
     m.ttl_ms = m.op == LOCK_OP_RENEW ? world_lasting(w, 50, 1500) : 0;
+    m.flags = client_meddling_flags(w, m.op);
     world_trace(w, "client %u meddles with token %llu", c->number, (unsigned long long)some.token);
     request_command(w, c, SLOT_OP, &m, path);
     c->requests[SLOT_OP].meddles = true;

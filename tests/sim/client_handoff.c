@@ -316,6 +316,7 @@ void handoff_meddle(struct world *w, struct client *c)
     ProtobufCBinaryData packed = pack_binary(path);
     m.n_paths = 1;
     m.paths = &packed;
+    m.flags = client_meddling_flags(w, m.op);
     world_trace(w, "client %u meddles with token %llu", c->number, (unsigned long long)m.token);
     client_send(w, c, &m, 0);
     c->requests[SLOT_OP].meddles = true;

@@ -253,6 +253,8 @@ void grant_order_check(struct world *w,
         .path_sum = check_hash(e->path),
         .at_tree = lock_name_is_tree(e->path),
     };
+    if (bytes_has_prefix(e->owner, LOCK_STOP_PREFIX)) /* It takes the place of a broken hold. */
+        return;
     if (grows || follows || (waited ? request->known : may_be_nested(t, c)) || owner_holds(w, t, e))
         return;
     struct lock_node_view node = lock_lookup(t, e->path);

@@ -564,7 +564,8 @@ static void tell_mounts(struct world *w,
     struct mount *sender = s != NULL ? s->mount : NULL;
     if (w->options.jobs) {
         for (unsigned i = 0; i < JOB_MOUNTS; i++)
-            sim_jobs_on_command(world_job_mount(w, i), effects, world_job_mount(w, i) == sender);
+            sim_jobs_on_command(world_job_mount(w, i), lock_level(t), c, effects,
+                                world_job_mount(w, i) == sender);
         return;
     }
     for (const struct lock_effect *e = effects->list; e < w->ledger->effects_end; e++) {

@@ -58,7 +58,7 @@ static int usage(void)
             "           [--lock-first]       with --mounts: lock a lease before any command\n"
             "           [--waits]            mounts whose processes also use wait directories\n"
             "           [--handoffs]         most clients wait as the client libraries do\n"
-            "           [--jobs]             mounts with lost= and grace= run trees of processes\n"
+            "           [--jobs]             mounts run trees of processes, and stop them\n"
             "           [--lasting]          slow disks and links that never recover\n"
             "           [--overlap]          writers and tree waiters against overlapping readers\n"
             "           [--reads]            bursts of reads from deposed leaders\n"

@@ -9,7 +9,8 @@ void breaker_act(struct world *w, unsigned number)
     if (name == NULL)
         return;
     ProtobufCBinaryData path = pack_binary(bytes_str(name));
-    m.op = world_chance(w, 500) ? LOCK_OP_BREAK : LOCK_OP_RELEASE;
+    m.op = world_chance(w, 750) ? LOCK_OP_BREAK : LOCK_OP_RELEASE;
+    m.flags = client_meddling_flags(w, m.op);
     m.n_paths = 1;
     m.paths = &path;
     world_trace(w, "client %u ends token %llu", number, (unsigned long long)m.token);

@@ -51,7 +51,7 @@ static bool may_be_lost(const struct sim_job *j, const struct sim_lock *l)
         return false;
     if (m->options.lost_only_renewed && l->kind == JOB_LEASE && !l->is_renewed && !l->is_changed)
         return false;
-    if (m->options.protect && sim_lock_is_covered(j, l) && !l->is_changed)
+    if (m->options.protects_by_default && sim_lock_is_covered(j, l) && !l->is_changed)
         return l->is_taken || outage_may_expire(w, m->site.number, PROTECTED_TTL_MS);
     if (l->is_taken || l->is_in_doubt ||
         outage_may_expire(w, m->site.number, m->options.session_ttl_ms))
@@ -123,6 +123,15 @@ static void check_freed(const struct sim_job *j, const struct sim_lock *l)
         fail(j, j->holder, "has exited with its job, but the cluster keeps ", l->name);
 }
 
+/* The mount must confirm a break for which it has stopped the job. */
+static void check_confirmed(const struct sim_job *j, const struct sim_lock *l)
+{
+    bool was_stopped = l->is_held && sim_lock_is_covered(j, l) && j->signaled_ns >= l->ended_ns;
+    if (l->stop_token != 0 && was_stopped && !l->is_changed && has_run_for(j->mount, HEARD_NS) &&
+        was_served_after(j->mount, j->exited_ns + HEARD_NS))
+        fail(j, j->holder, "has exited with its job, but its mount does not confirm ", l->name);
+}
+
 void sim_job_check_progress(const struct sim_job *j)
 {
     const struct task *member = running_member(j);
@@ -137,8 +146,10 @@ void sim_job_check_progress(const struct sim_job *j)
         if (member != NULL && j->signaled_ns == 0 && l->is_held && sim_lock_is_covered(j, l) &&
             l->ended_ns != 0 && was_served_after(j->mount, l->ended_ns + HEARD_NS))
             fail(j, member, "is not signaled after the loss of ", l->name);
-        if (sim_job_has_exited(j))
+        if (sim_job_has_exited(j)) {
             check_freed(j, l);
+            check_confirmed(j, l);
+        }
     }
 }
 
@@ -162,7 +173,7 @@ static void set_name(struct sim_lock *l, struct bytes path)
 static void check_no_member(const struct sim_job *j, const struct sim_lock *l, const char *what)
 {
     const struct task *member = running_member(j);
-    if (member != NULL && l->is_held && sim_lock_is_covered(j, l) && !l->is_taken)
+    if (member != NULL && l->is_held && sim_lock_is_covered(j, l) && !l->is_forced)
         fail(j, member, what, l->name);
 }
 
@@ -175,9 +186,28 @@ is_own_grant(const struct sim_job *j, const struct sim_lock *l, const struct loc
            world_mount_of(sim_job_world(j), e->owner) == j->mount;
 }
 
+static void on_stop_hold(const struct sim_job *j, struct sim_lock *l, const struct lock_effect *e)
+{
+    const struct world *w = sim_job_world(j);
+    if (e->type == LOCK_EFFECT_GRANTED && l->is_taken && l->ended_ns == world_now_ns(w) &&
+        e->pid == l->pid && bytes_equal(e->path, bytes_str(l->name)))
+        l->stop_token = e->token;
+    if (e->type != LOCK_EFFECT_ENDED || e->token != l->stop_token)
+        return;
+    l->stop_token = 0;
+    if (e->code == LOCK_RELEASED)
+        check_no_member(j, l, "still runs when its mount confirms the break of ");
+    else if (has_run_for(j->mount, REACTION_NS))
+        check_no_member(j, l, "still runs when the stop hold expires for ");
+}
+
 static void
 on_effect(const struct sim_job *j, struct sim_lock *l, const struct lock_effect *e, bool is_own)
 {
+    if (bytes_has_prefix(e->owner, LOCK_STOP_PREFIX)) {
+        on_stop_hold(j, l, e);
+        return;
+    }
     bool is_available = e->type == LOCK_EFFECT_DELAY_OVER ||
                         (e->type == LOCK_EFFECT_GRANTED && e->token != l->token);
     if (is_available && bytes_equal(e->path, bytes_str(l->name)) &&
@@ -191,6 +221,8 @@ on_effect(const struct sim_job *j, struct sim_lock *l, const struct lock_effect 
         return;
     l->ended_ns = world_now_ns(sim_job_world(j));
     l->is_taken = e->code == LOCK_BROKEN || (e->code == LOCK_RELEASED && !is_own);
+    /* Only its token identifies the holder of a lease without `keep`. */
+    l->is_forced |= e->code == LOCK_RELEASED && !is_own && sim_lock_is_lease(l);
     if (e->code == LOCK_RELEASED)
         check_no_member(j, l, "still runs when its mount releases ");
 }
@@ -212,11 +244,19 @@ static void on_effects(const struct sim_job *j,
         on_effect(j, l, &effects->list[i], is_own);
 }
 
-void sim_jobs_on_command(struct mount *m, const struct lock_effects *effects, bool is_own)
+void sim_jobs_on_command(struct mount *m,
+                         uint32_t level,
+                         const struct lock_command *c,
+                         const struct lock_effects *effects,
+                         bool is_own)
 {
+    bool is_forced = !is_own && (c->op == LOCK_OP_BREAK || c->op == LOCK_OP_RELEASE) &&
+                     (level < LOCK_LEVEL_STOPS || (c->flags & LOCK_F_NOW) != 0);
     struct sim_job *j;
     LIST_FOREACH(j, &m->jobs->all, link) {
-        for (unsigned i = 0; i < j->n_locks; i++)
+        for (unsigned i = 0; i < j->n_locks; i++) {
+            j->locks[i].is_forced |= is_forced && c->token == j->locks[i].token;
             on_effects(j, &j->locks[i], effects, is_own);
+        }
     }
 }

@@ -49,7 +49,7 @@ static void on_signal(struct task *t, int number)
 
 static void protect(struct options *o)
 {
-    o->protect = o->lost_only_renewed = true;
+    o->protects_by_default = o->lost_only_renewed = true;
     o->grace_ms = 5000;
     o->session_ttl_ms = 45000;
     o->session_pace_ms = 10000;
@@ -67,14 +67,14 @@ void sim_jobs_new(struct mount *m)
     m->kernel.tasks = &m->jobs->tasks;
     m->kernel.is_alive = is_alive;
     m->kernel.parent = parent_of;
-    m->options.lost_signal = SIGTERM;
+    m->options.protects_by_default = false;
     m->options.grace_ms = world_lasting(w, 300, 1200);
     /* A call must often time out before its lease expires. */
     m->options.ttl_ms = world_lasting(w, 500, 1500);
     m->options.timeout_ms = world_lasting(w, 200, 1000);
     m->kernel.has_files = m->options.files = m->options.persist = false;
     m->options.keep = world_chance(w, 300);
-    m->options.lost_only_renewed = world_chance(w, 300);
+    m->options.lost_only_renewed = world_chance(w, 600);
     /* Only the runs with stretched times are long enough for the real values. */
     if (world_lasting(w, 1, 1) > 1 && world_chance(w, 700))
         protect(&m->options);
@@ -113,7 +113,7 @@ void sim_jobs_free(struct mount *m)
 static bool is_over(const struct sim_job *j)
 {
     for (unsigned i = 0; i < j->n_locks; i++) {
-        if (j->locks[i].token != 0 && j->locks[i].ended_ns == 0)
+        if ((j->locks[i].token != 0 && j->locks[i].ended_ns == 0) || j->locks[i].stop_token != 0)
             return false;
     }
     return sim_job_has_exited(j);

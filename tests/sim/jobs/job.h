@@ -37,9 +37,11 @@ struct sim_lock {
     uint64_t asked_ns; /* The mount's clock at the lease's request or last successful renewal. */
 
     /* What the cluster's log shows. */
-    uint64_t token;    /* 0 before the grant. */
-    uint64_t ended_ns; /* World time at which the hold ended, or 0. */
-    bool is_taken;     /* Another client has broken or released it. */
+    uint64_t token;      /* 0 before the grant. */
+    uint64_t ended_ns;   /* World time at which the hold ended, or 0. */
+    bool is_taken;       /* Another client has broken or released it. */
+    bool is_forced;      /* That client has not waited for the job, as with `break --now`. */
+    uint64_t stop_token; /* Of the stop hold that has replaced it, until that ends; or 0. */
 };
 
 enum holder_state { HOLDER_RELIES, HOLDER_CLOSES, HOLDER_UNLOCKS, HOLDER_HAS_LEFT };

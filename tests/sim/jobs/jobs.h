@@ -1,4 +1,4 @@
-/* The option --jobs: mounts with lost=TERM and grace= run trees of processes that hold locks.
+/* The option --jobs: mounts stop jobs, and run trees of processes that hold locks.
  *
  *     task.c        processes, descriptors and exits
  *     proc.c        the mount's view of them
@@ -24,7 +24,11 @@ void sim_jobs_abort(struct mount *m);
 /* Check the job in a slot and let it take a step, or start a new one. */
 void sim_jobs_think(struct mount *m, unsigned slot);
 /* Check the effects of a command.  @is_own: the mount has sent it. */
-void sim_jobs_on_command(struct mount *m, const struct lock_effects *effects, bool is_own);
+void sim_jobs_on_command(struct mount *m,
+                         uint32_t level,
+                         const struct lock_command *c,
+                         const struct lock_effects *effects,
+                         bool is_own);
 void sim_jobs_check_end(struct mount *m);
 
 /* Let the supervisor finish a delayed turn and drop its copy, as at a heartbeat or the daemon's end. */

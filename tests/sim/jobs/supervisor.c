@@ -85,12 +85,10 @@ struct stop_receipt *__wrap_journal_receipt(struct job_journal *j,
 }
 
 /* The saved state is copied, but not read. */
-void __wrap_stopping_restore(struct stopping *s,
-                             const struct records *records,
-                             const struct options *o)
+void __wrap_stopping_restore(struct stopping *s, const struct records *records)
 {
     consider_delay();
-    __real_stopping_restore(s, records, o);
+    __real_stopping_restore(s, records);
 }
 
 /* ---- Turns ------------------------------------------------------------------------------- */

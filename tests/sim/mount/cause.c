@@ -136,12 +136,6 @@ static bool has_exited_holder(const struct refusal *r, const struct fact *f)
     return false;
 }
 
-/* With `release=async`, the mount hides a lease as soon as it sends the holder's release. */
-static bool is_released_early(const struct refusal *r, const struct fact *f)
-{
-    return r->process->mount->options.release_async && is_in_doubt(r, f);
-}
-
 static bool is_uncontrolled(const struct refusal *r, const struct fact *f)
 {
     return is_foreign(r, f) || (f->type == FACT_LOCK && !r->call->had_locks);
@@ -538,7 +532,6 @@ static bool explains_operation(const struct refusal *r, int error)
         if (error == ENOENT) /* The lock was released or renamed before the first read. */
             return (r->object.ended & (FACT_LEASE | FACT_LOCK)) != 0 ||
                    had(r, r->object, FACT_LEASE, has_exited_holder) ||
-                   had(r, r->object, FACT_LEASE, is_released_early) ||
                    (r->object.file_id == 0 && __builtin_popcountll(r->object.names) > 1);
         return error == ESTALE && (may_have_lost_hold(r) || is_removed(r));
     case FUSE_WRITE:

@@ -5,6 +5,7 @@
 #include "fs/control/control.h"
 #include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
+#include "fs/loss/revalidate.h"
 #include "fs/ops/try_flock.h"
 #include "fs/recovery/inflight.h"
 #include "fs/recovery/restore.h"
@@ -198,6 +199,12 @@ static void on_gap(void *arg)
     subscriptions_on_gap(&m->daemon->fs.subscriptions);
 }
 
+static bool is_checking_holds(void *arg)
+{
+    const struct mount *m = arg;
+    return m->daemon->client != NULL && revalidate_is_checking(&m->daemon->fs);
+}
+
 static void on_watch(void *arg, uint64_t version, uint64_t index)
 {
     struct mount *m = arg;
@@ -230,6 +237,7 @@ static void start_client(struct mount *m, const char *host)
         .on_session = on_session,
         .on_event = on_event,
         .on_gap = on_gap,
+        .is_checking_holds = is_checking_holds,
         .on_watch = on_watch,
         .records = m->daemon->records,
         .on_write = settle,

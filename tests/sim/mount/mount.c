@@ -5,6 +5,7 @@
 #include "tests/sim/jobs/jobs.h"
 #include "tests/sim/outage.h"
 
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -143,7 +144,12 @@ struct mount *mount_new(struct world *w, unsigned number)
     m->options.session_ttl_ms = world_lasting(w, 800, 3000);
     m->options.timeout_ms = world_lasting(w, 300, 3000);
     m->options.dircache_ms = OPTIONS_DIRCACHE_MS;
-    m->options.release_async = world_chance(w, 300);
+    m->options.is_unprotected = !world_has_jobs(w) && world_chance(w, 200);
+    if (!m->options.is_unprotected) { /* The defaults, with shorter times. */
+        m->options.lost_signal = SIGTERM;
+        m->options.grace_ms = world_lasting(w, 50, 300);
+        m->options.lost_only_renewed = m->options.protects_by_default = true;
+    }
     m->options.files = world_chance(w, 500);
     m->options.persist = m->options.files && world_chance(w, 350);
     m->options.keep = m->options.files || world_chance(w, 300);
