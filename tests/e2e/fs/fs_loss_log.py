@@ -63,24 +63,24 @@ def job(m, *options):
 def test_a_break_names_the_requester():
     with Stopped("") as s, held(s.mount) as tokens:
         for name, token in tokens.items():
-            cli(s, "break", name, "--token", token)
+            cli(s, "break", "--now", name, "--token", token)
         check_logged(s.mount, tokens, reason="broken", by=REQUESTER)
 
 
 def test_a_break_by_host_names_the_requester():
     with Stopped("host=victim") as s, held(s.mount) as tokens:
-        cli(s, "break", "--host", "victim", "--yes")
+        cli(s, "break", "--now", "--host", "victim", "--yes")
         check_logged(s.mount, tokens, reason="broken", by=REQUESTER)
 
 
 def test_a_session_break_names_the_requester():
     with Stopped("") as s, held(s.mount, ("flock", "lockf")) as tokens:
-        cli(s, "break", "--session", show(s.mount.path(".holdfast/status"))["session"])
+        cli(s, "break", "--now", "--session", show(s.mount.path(".holdfast/status"))["session"])
         check_logged(s.mount, tokens, reason="broken", by=REQUESTER)
 
 
 def test_a_release_by_token_is_logged():
-    with Stopped("") as s, held(s.mount) as tokens:
+    with Stopped("") as s, held(s.mount, ["lease"]) as tokens:
         for name, token in tokens.items():
             cli(s, "release", name, "--token", token)
         check_logged(s.mount, tokens, reason="released")

@@ -153,14 +153,6 @@ def test_process_that_starts_during_the_grace_period_is_killed_at_its_end():
         script.check_job_ended()
 
 
-def test_freeze_stops_and_continues_the_whole_job():
-    with racing(f"lost=freeze,{SHORT_SESSION}", "") as race, Script(race, *SHAPES["shell"]) as script:
-        race.gate.partition()
-        wait_for(lambda: [state(pid) for pid in script.pids.values()] == ["T", "T", "S"])
-        race.gate.reconnect()
-        wait_for(lambda: [state(pid) for pid in script.pids.values()] == ["S", "S", "S"])
-
-
 def test_loss_reads_nothing_about_unrelated_threads():
     def count_reads():
         return int(Path(f"/proc/{race.mounts[0].daemon()}/io").read_text().split("syscr:")[1].split()[0])

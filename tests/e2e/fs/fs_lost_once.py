@@ -1,14 +1,14 @@
 """A lock that expires between two daemons causes one `lost=` signal, although both processes of the mount see it."""
 import contextlib
 import os
-import re
 import signal
 import subprocess
 import sys
 
 from cluster import wait_for
 from mountlib import BUILD, Mount, is_running
-from races import EXCL, SHORT_TTL_MS, attempt, check_all, paused_supervisor, racing
+from races import SHORT_TTL_MS, attempt, check_all, paused_supervisor, racing
+from stopping_jobs import Job
 
 # seconds: 30
 OPTIONS = None
@@ -36,51 +36,35 @@ class CrashingMount(Mount):
                 "DEATHIO_WRITE=signaling the holder of a lost lock", *super().argv()]
 
 
-def count_signals(mount):
-    """Read the log, because the kernel merges signals that arrive together."""
-    log = mount.process.text()
-    return len(re.findall(rf"pid={os.getpid()} signal={signal.SIGURG:d} result=0", log))
-
-
 def check_signaled_once(options, acquire):
-    signals = []
-    before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
-    try:
-        with racing("lost=URG," + options, "") as race:
-            mount = race.mounts[0]
-            a, b = race.hosts()
-            fd = acquire(a)
-            pid = mount.daemon()
-            mount.process.freeze()
-            try:
-                os.kill(pid, signal.SIGKILL)
-                wait_for(lambda: not is_running(pid))
-                wait_for(lambda: attempt(b.flock, "job") == "ok")
-            finally:
-                mount.process.cont()
-            wait_for(lambda: attempt(os.fsync, fd) == "ESTALE")
-            race.settle()
-            wait_for(lambda: signals)
-            assert count_signals(mount) == 1
-
-            signals.clear()
-            a.flock("next")
-            race.break_lock(a, "next")
-            wait_for(lambda: signals)
-    finally:
-        signal.signal(signal.SIGURG, before)
+    with racing("lost=URG,grace=500ms," + options, "") as race, Job(race, acquire + "; stay('holder')") as job:
+        mount = race.mounts[0]
+        holder, daemon = job.pid("holder"), mount.daemon()
+        mount.process.freeze()
+        try:
+            os.kill(daemon, signal.SIGKILL)
+            wait_for(lambda: not is_running(daemon))
+            wait_for(lambda: attempt(job.other.flock, "job") == "ok")
+        finally:
+            mount.process.cont()
+        job.wait_exited("holder")
+        job.wait_lost("job")
+        race.settle()
+        # Read the log, because the kernel merges signals that arrive together.
+        assert mount.process.text().count(f"pid={holder} signal={signal.SIGURG:d} result=0") == 1
 
 
 def test_session_that_expires_between_daemons_causes_one_signal():
-    check_signaled_once(f"session_ttl={SHORT_TTL_MS}ms", lambda host: host.flock("job"))
+    check_signaled_once(f"session_ttl={SHORT_TTL_MS}ms", "flock('job')")
 
 
 def test_lease_that_expires_between_daemons_causes_one_signal():
-    check_signaled_once(f"ttl={SHORT_TTL_MS}ms", lambda host: host.open("job", EXCL))
+    check_signaled_once(f"ttl={SHORT_TTL_MS}ms", "lease('job')")
 
 
 def check_crash_after_signal(options, acquire):
-    with racing("lost=URG," + options, "", mount_class=CrashingMount) as race, contextlib.ExitStack() as stack:
+    with racing("lost=URG,grace=10m," + options, "", mount_class=CrashingMount) as race, \
+            contextlib.ExitStack() as stack:
         mount = race.mounts[0]
         mount.cluster.test.faults = True
         with paused_supervisor(mount):
@@ -99,6 +83,4 @@ def check_crash_after_signal(options, acquire):
 
 
 def test_daemon_that_crashes_after_a_signal_causes_no_second_one():
-    session = f"session_ttl={SHORT_TTL_MS}ms"
-    check_all(check_crash_after_signal,
-              ((session, FLOCK), (session + ",grace=10m", FLOCK), (f"ttl={SHORT_TTL_MS}ms", LEASE)))
+    check_all(check_crash_after_signal, ((f"session_ttl={SHORT_TTL_MS}ms", FLOCK), (f"ttl={SHORT_TTL_MS}ms", LEASE)))

@@ -72,8 +72,8 @@ def test_locks_are_released_when_the_last_member_exits():
     check_all(check_locks_outlast_the_holder, zip(CAUSES))
 
 
-def test_shutdown_keeps_the_locks_with_default_options():
-    check_locks_outlast_the_holder("shutdown", options="")
+def test_shutdown_keeps_the_locks_also_with_noprotect():
+    check_locks_outlast_the_holder("shutdown", options="noprotect")
 
 
 def test_locks_stay_held_across_a_crash_or_upgrade():
@@ -114,10 +114,6 @@ def test_explicit_release_is_immediate():
         LONG_GRACE, {release: f"lease('first'); fd = {acquire}; {EXITS}; {release}" for acquire, release in releases})
 
 
-def test_exit_releases_if_the_job_will_not_be_killed():
-    check_released_under_the_worker("lost=TERM", JOBS)
-
-
 def test_exit_of_another_job_releases_during_a_stop():
     with racing(LONG_GRACE, "") as race, started(race, JOBS, "holder", "worker") as jobs:
         stopped, *others = jobs.values()
@@ -156,15 +152,17 @@ def test_stopping_mount_serves_its_jobs_but_grants_no_lock():
     check_all(check, zip(("SIGTERM", "killed supervisor")))
 
 
-def test_killed_supervisor_causes_a_signal_only_with_lost_and_leaves_the_locks_to_expire():
-    for options in "lost=TERM", "":
+def test_killed_supervisor_stops_the_job_or_leaves_its_locks_to_expire():
+    for options in "grace=500ms", "noprotect":
         with racing(options, "") as race, Job(race, "flock('job'); stay('holder')") as job:
             job.pid("holder")
             daemon = race.mounts[0].daemon()
             race.mounts[0].kill()
             wait_for("the daemon to exit", 60, lambda: not is_working(daemon))
-            assert job.is_signaled("holder") == bool(options), options
-            assert attempt(job.other.flock, "job") == "EAGAIN", options
+            if options == "noprotect":
+                assert not job.is_signaled("holder") and attempt(job.other.flock, "job") == "EAGAIN"
+            else:
+                assert not is_working(job.pid("holder"))
 
 
 def test_upgrade_keeps_the_locks_of_a_job_that_no_daemon_has_saved():

@@ -39,7 +39,7 @@ def check_ends(options, acquires, ends, is_signaled, restart=None):
 
 
 def test_end_by_another_client_is_a_loss():
-    check_all(check_ends, (("grace=10m", RENEWED, (break_lock, release_by_token), True),
+    check_all(check_ends, (("grace=10m", RENEWED, [break_lock], True),
                            ("grace=10m", UNRENEWED, (break_lock, release_by_token, expire), True),
                            ("files", (MKDIR, "lease('job')"), (break_lock, release_by_token), True)))
 

@@ -7,10 +7,10 @@ import time
 
 from cluster import wait_for
 from gate import COMMAND
-from races import SHORT_SESSION, WINDOW_S, check_all, racing
-from stopping_jobs import Job, break_lock, crash, seemingly_runnable, started
+from races import SHORT_SESSION, WINDOW_S, check_all, paused, paused_supervisor, racing
+from stopping_jobs import Job, break_lock, crash, is_working, seemingly_runnable, started
 
-# seconds: 45
+# seconds: 55
 OPTIONS = None
 GRACE, LONG_GRACE = "lost=TERM,grace=3s", "lost=TERM,grace=10m"
 WAIT = "opened('.wait=forever/job')"
@@ -102,6 +102,63 @@ def test_holder_that_gives_up_its_lost_lock_is_not_killed_with_its_job():
                     for name in ("worker", "holder", "later") if pair in stays else ("worker",):
                         job.wait_exited(name)
                 check_spared({pair: jobs[pair] for pair in leaves}, "holder", "later")
+
+
+def test_exiting_acquirer_is_the_holder_only_if_its_exit_closes_the_lock():
+    """The exit waits for the close of a file on the other mount, and /proc shows no descriptor meanwhile."""
+    def check(copy):
+        code = f"""slow = os.open({race.mounts[1].path('slow')!r}, os.O_RDWR | os.O_CREAT)
+fd = flock('job'); start("os.close(slow); stay('heir')"); {copy}{CLOSE}; worker('later')
+await_signal('idle', signal.SIGUSR1)"""
+        with Job(race, code) as job:
+            for name in "heir", "later", "idle":
+                job.pid(name)
+            with paused_supervisor(race.mounts[1]), paused(race.mounts[1].daemon()):
+                job.proceed()
+                wait_for(lambda: not is_working(job.pid("idle")) and not os.listdir(f"/proc/{job.pid('idle')}/fd"))
+                break_lock(job, "job")
+                job.wait_signaled("heir")
+                check_spared({copy: job}, "later")
+            if copy:
+                job.wait_signaled("later")
+            else:
+                job.root.wait()
+                check_spared({copy: job}, "later")
+
+    with racing("protect", "") as race:
+        for copy in "", "os.dup(fd); ":
+            check(copy)
+
+
+def test_holder_that_has_unlocked_its_lost_lock_keeps_its_valid_ones():
+    scripts = {other: f"{other}; fd = flock('job'); worker(); await_signal('holder'){ignoring_errors(UNLOCK)}"
+                      "stay('left')" for other in ("lease('other', 'keep')", "flock('other')", "lockf('other')")}
+    with racing("protect", "") as race, started(race, scripts, "holder", "worker") as jobs:
+        tokens = [job.token("other") for job in jobs.values()]
+        crash(race.mounts[0])
+        for job in jobs.values():
+            break_lock(job, "job")
+        for job in jobs.values():
+            job.wait_exited("worker")
+        check_spared(jobs, "left")
+        assert [job.token("other") for job in jobs.values()] == tokens
+
+
+def test_holder_leaves_after_a_crash_during_the_unlock_of_a_lost_lock():
+    code = (f"first = flock('first'); fd = flock('job'); worker(); await_signal('holder')"
+            f"{ignoring_errors('fcntl.flock(first, fcntl.LOCK_UN)')}{ignoring_errors(UNLOCK)}stay('left')")
+    with racing("protect", "") as race, Job(race, code) as job:
+        job.pid("holder")
+        job.pid("worker")
+        race.gate.hold(COMMAND)
+        break_lock(job, "job")
+        wait_for(lambda: len(race.gate.held_requests()) >= 2)  # The release of 'job', and the unlock of 'first'.
+        break_lock(job, "first")
+        job.wait_lost("first")
+        race.mounts[0].kill_daemon()
+        race.gate.release()
+        job.wait_exited("worker")
+        check_spared({"job": job}, "left")
 
 
 def test_shell_survives_its_job():

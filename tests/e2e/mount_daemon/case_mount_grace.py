@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """The mount option grace=: the holder of a lost lock exits or is killed before another host is granted the lock."""
-# seconds: 32
+# seconds: 24
 # sanitized: no
 # quiet: yes
 import os
@@ -94,29 +94,12 @@ def early_exit_releases_the_lock(bench):
     equal(m.unmount(), 0, "exit status of the mount")
 
 
-def frozen_holder_resumes_or_is_killed(bench):
-    """A frozen holder continues if the session resumes during the grace period, and is killed otherwise."""
-    m = mount(bench, "frozen", "lost=freeze,grace=3s")
-    p, _, other = hold(bench, m, "frozen", "flock")
-    bench.relay.cut("cut-off")
-    wait_for("the holder to be stopped", SECONDS, lambda: state(p.pid) == "T")
-    stopped = boot_ns()
-    bench.relay.heal("cut-off")
-    wait_for("the end of the grace period", SECONDS, lambda: boot_ns() > stopped + 3.2e9)
-    check(state(p.pid) in ("R", "S", "D") and other.poll() is None, "the holder did not continue with its lock")
-    bench.relay.cut("cut-off")
-    other.communicate(timeout=SECONDS)
-    equal(p.wait(SECONDS), -signal.SIGKILL, "exit status of the holder")
-    bench.relay.heal("cut-off")
-    equal(m.unmount(), 0, "exit status of the mount")
-
-
 def break_and_unmount_kill_the_holder(bench):
     m = mount(bench, "terminated", "lost=TERM,grace=2s")
-    p, _, other = hold(bench, m, "broken", "flock")
+    holder = hold(bench, m, "broken", "flock")
     bench.cluster.cli("break", "broken", "--token", bench.b.token("broken"))
-    other.communicate(timeout=SECONDS)
-    equal(p.wait(SECONDS), -signal.SIGKILL, "exit status of the holder of a broken lock")
+    check_order("break", *holder)
+    equal(holder[0].wait(SECONDS), -signal.SIGKILL, "exit status of the holder of a broken lock")
     holder = hold(bench, m, "terminated", "flock")
     os.kill(m.process.pid, signal.SIGTERM)
     check_order("terminated mount", *holder)
@@ -126,7 +109,7 @@ def break_and_unmount_kill_the_holder(bench):
 
 def main(t):
     try_all(t, partitioned_holder_dies_before_the_next_grant, resumed_session_releases_after_the_grace,
-            early_exit_releases_the_lock, frozen_holder_resumes_or_is_killed, break_and_unmount_kill_the_holder)
+            early_exit_releases_the_lock, break_and_unmount_kill_the_holder)
 
 
 if __name__ == "__main__":

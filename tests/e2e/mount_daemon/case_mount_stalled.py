@@ -89,13 +89,13 @@ def supervisor_signals_without_a_daemon(t, c):
     """Without a daemon, the supervisor has to send the signals."""
     m = c.mount("no-daemon", options="ttl=2s,session_ttl=6s,timeout=60s,lost=USR1")
     flock, lease = hold(t, m, "flock"), hold(t, m, "lease")
-    frozen_mount = c.mount("no-daemon-freeze", options=f"{SHORT_SESSION},lost=freeze")
-    others = [hold(t, frozen_mount, kind) for kind in ("flock", "kept")]
+    killing_mount = c.mount("no-daemon-kill", options=f"{SHORT_SESSION},lost=KILL")
+    others = [hold(t, killing_mount, kind) for kind in ("flock", "kept")]
     break_mount(c, m)
-    break_mount(c, frozen_mount)
+    break_mount(c, killing_mount)
     wait_for("the signal for the lease", 60, lambda: f"pid={lease.pid} signal=" in m.process.text())
     check(flock.alive(), "the holder of the flock was signaled before the session expired")
-    for mount in (m, frozen_mount):
+    for mount in (m, killing_mount):
         check(mount.process.wait(60) != 0, "a mount without a daemon exited with status 0")
         unmount(mount.dir, lazily=True)
     equal([p.wait(60) for p in (flock, lease, *others)], [-signal.SIGUSR1] * 2 + [-signal.SIGKILL] * 2,

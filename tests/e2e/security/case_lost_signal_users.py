@@ -75,7 +75,8 @@ def check_only_own_are_killed(foreign, own):
 
 
 def break_lock(c, service):
-    c.cli("break", service.name, "--token", c.cli_json("show", service.name)["holds"][0]["token"])
+    """Do not wait for the holder, because the mount may not stop another user's process."""
+    c.cli("break", "--now", service.name, "--token", c.cli_json("show", service.name)["holds"][0]["token"])
 
 
 def broken_locks_spare_other_users(c, name, options):
@@ -87,31 +88,18 @@ def broken_locks_spare_other_users(c, name, options):
     check_only_own_are_killed(foreign, own)
 
 
-def outage_freezes_only_own_processes(c):
-    m = mount(c, "outage", "lost=freeze,session_ttl=4s")
-    foreign, own = start_services(m, "flock")
-    c.nodes[1].process.stop()
-    wait_for("the holders to be frozen", 60, lambda: all(state(s.process.pid) == "T" for s in own))
-    for service in foreign:
-        check(not service.has_sigterm(), f"{service.name} received SIGTERM")
-        service.finish()
-    c.nodes[1].process.cont()
-    for service in own:
-        service.process.kill()
-
-
 def unsignaled_lock_survives_an_outage(c):
     """A resumed session releases the locks of notified holders, but this holder has received no signal."""
-    m = mount(c, "resumed", "lost=TERM,session_ttl=4s")
+    m = mount(c, "resumed", "lost=TERM,grace=1m,session_ttl=4s")
     foreign, own = Service(m, "flock", FOREIGN[0]), Service(m, "flock", OWN[0])
     c.nodes[1].process.stop()
     wait_for("SIGTERM", 60, own.has_sigterm)
     c.nodes[1].process.cont()
+    own.finish()
     wait_for("the release of the notified holder's lock", 60, lambda: own.name not in c.cli("ls").stdout)
     check(c.cli_json("show", foreign.name)["holds"], "a lock was released without a notification")
     check(not foreign.has_sigterm(), "the root service received SIGTERM")
     foreign.finish()
-    own.finish()
 
 
 def supervisor_spares_other_users(c, name, options):
@@ -141,10 +129,9 @@ def main(t):
     os.chmod(t.directory, 0o755)
     os.umask(0)
     c = t.cluster(1, tls=True).start()
-    for name, options in ("term", "lost=TERM,grace=200ms"), ("freeze", "lost=freeze"):
+    for name, options in ("term", "lost=TERM,grace=200ms"), ("kill", "lost=KILL"):
         broken_locks_spare_other_users(c, name, options)
         supervisor_spares_other_users(c, f"supervisor-{name}", options)
-    outage_freezes_only_own_processes(c)
     unsignaled_lock_survives_an_outage(c)
     restored_kill_checks_the_current_user(c)
 
