@@ -398,7 +398,9 @@ void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause)
         (job_signal_applies(fs, h) || is_stopping) && (!fs->closed || fs->ending == LOSS_NONE);
     if (stops)
         job_signal_lease(fs, h, job_signal_plan(fs, h, cause.reason));
-    if (cause.reason == LOSS_BROKEN || cause.reason == LOSS_UNKNOWN)
+    /* A partition can hide a break until the lease's local deadline. */
+    if (cause.reason == LOSS_BROKEN || cause.reason == LOSS_UNKNOWN ||
+        (cause.reason == LOSS_EXPIRED && stops))
         stop_confirm_add_lease(fs, h, cause.newest_token);
     if (stops)
         job_signal_send(fs, cause.reason == LOSS_UNCONFIRMED);
