@@ -1,7 +1,6 @@
 """A broken lock moves as soon as its job is dead or its holder has given it up, and never before.
 
 The locks last ten minutes, so only the mount's confirmation lets a test finish."""
-import fcntl
 import os
 import signal
 import time
@@ -30,6 +29,10 @@ LOCKS = {**SESSION_LOCKS, "lock file": ("job.lock", "lease('job.lock')"),
 def scripts_of(locks):
     """The holder exits at SIGTERM.  Its worker does not, and has no descriptor."""
     return {label: f"{code}; worker(); await_signal('holder')" for label, (_, code) in locks.items()}
+
+
+def giving_up(acquire, give_up):
+    return f"fd = {acquire}; await_signal('idle', signal.SIGUSR1)\ntry: {give_up}\nexcept OSError: pass\nstay('done')"
 
 
 def is_free(job, name):
@@ -93,15 +96,14 @@ def test_broken_session_is_confirmed():
 
 def test_holder_without_a_signal_confirms_by_giving_the_lock_up():
     def check(options, name, acquire, give_up):
-        code = f"fd = {acquire}; await_signal('idle', signal.SIGUSR1)\ntry: {give_up}\nexcept OSError: pass\nstay('done')"
-        with Job(races[options], code) as job:
+        with Job(races[options], giving_up(acquire, give_up)) as job:
             job.pid("idle")
             break_lock(job, name)
             job.wait_lost(name)
             time.sleep(WINDOW_S)
             assert not is_free(job, name), "confirmed while the holder relies on the lock"
             job.proceed()
-            wait_for("the confirmation", 60, lambda: is_free(job, name))
+            wait_for(f"the confirmation of {acquire} by {give_up}", 60, lambda: is_free(job, name))
             assert not job.is_signaled("done")
 
     unlock, release = "fcntl.flock(fd, fcntl.LOCK_UN)", r"os.write(fd, b'release\n')"
@@ -109,7 +111,7 @@ def test_holder_without_a_signal_confirms_by_giving_the_lock_up():
         ("flock('job')", unlock), ("flock('job')", "os.close(fd)"), ("lockf('job')", "os.close(os.dup(fd))"),
         ("lockf('job')", "fcntl.lockf(fd, fcntl.LOCK_UN)"), (WAIT, unlock), (WAIT, release),
         ("lease('job', 'keep')", release))]
-    cases += [("noprotect", "job.lock", "os.mkdir(path('job.lock'))", "os.rmdir(path('job.lock'))"),
+    cases += [("noprotect", "job.lock", "lease('job.lock')", "os.unlink(path('job.lock'))"),
               ("protect", "job", "lease('job')", "os.unlink(path('job'))"), ("protect", "job", "lease('job')", release)]
     with racing("noprotect", "") as unprotected, racing("protect", "") as protected:
         races = {"noprotect": unprotected, "protect": protected}
@@ -131,8 +133,7 @@ def test_lock_stays_while_a_process_outside_the_job_has_its_descriptor():
 
 def test_break_that_overtakes_a_release_is_confirmed():
     def check(acquire, give_up):
-        with racing("protect", "") as race, \
-                Job(race, f"fd = {acquire}; await_signal('idle', signal.SIGUSR1); {give_up}; stay('done')") as job:
+        with racing("protect", "") as race, Job(race, giving_up(acquire, give_up)) as job:
             job.pid("idle")
             race.gate.hold(COMMAND)
             job.proceed()
