@@ -2,6 +2,7 @@
 
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/flock/lock_command.h"
+#include "fs/loss/job_signal.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
@@ -174,14 +175,26 @@ void stop_confirm_add_lock(const struct lock_owner *l)
     (void)add(l->file->fs, &b, bytes_str(l->text), 0);
 }
 
-void stop_confirm_add_lease(struct fs *fs, const struct lease *h, uint64_t newest_token)
+/* Return true if the loss of another lock has already stopped the holder.  A new search may then find
+ * no member, because they have exited. */
+static bool was_found(const struct fs *fs, struct lease *h)
+{
+    struct lock_job job = lease_job_describe(h);
+    bool is_signaled =
+        job.keeper.pid != 0 && journal_has_signaled(fs->stopping.journal, job.keeper);
+    for (unsigned i = 0; i < job.n_holders && i < job.n_successors; i++)
+        is_signaled |= journal_has_signaled(fs->stopping.journal, job.successors[i]);
+    return is_signaled && job_signal_applies(fs, h);
+}
+
+void stop_confirm_add_lease(struct fs *fs, struct lease *h, uint64_t newest_token)
 {
     const struct lock_owner *l;
     struct broken_lock b = {.target.path = h->at->path,
                             .lease = h->token,
                             .token = newest_token != 0 ? newest_token : h->token,
                             .mark = h->job.mark,
-                            .evidence = EVIDENCE_LEASE};
+                            .evidence = was_found(fs, h) ? EVIDENCE_PRESENT : EVIDENCE_LEASE};
     LIST_FOREACH(l, &h->lockers, in_lease) /* Their jobs also work under the lease. */
         stopping_mark(&fs->stopping, &b.mark, l->mark.job);
     (void)add(fs, &b, bytes_str(""), 0);
@@ -193,6 +206,13 @@ void stop_confirm_add_released(struct fs *fs, const Hf__Event *event)
     struct broken_lock b = {.target.path = path, .evidence = EVIDENCE_PRESENT};
     (void)add(fs, &b, pack_bytes(event->owner), 0);
     free(path);
+}
+
+void stop_confirm_add_token(struct fs *fs, const char *path, uint64_t token)
+{
+    struct broken_lock b = {
+        .target.path = path, .lease = token, .token = token, .evidence = EVIDENCE_PRESENT};
+    (void)add(fs, &b, bytes_str(""), 0);
 }
 
 void stop_confirm_on_found(struct fs *fs, uint64_t token)

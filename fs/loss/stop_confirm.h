@@ -6,7 +6,7 @@
  * | lock                | evidence                                                                  |
  * |---------------------|---------------------------------------------------------------------------|
  * | flock, OFD or fcntl | An unlock of all lost ranges, or the close that would have released them. |
- * | lease               | The search has found the job, or the holder has tried to release it.      |
+ * | lease               | The mount has found the job, or the holder has tried to release it.       |
  *
  * The exit of a job closes its descriptors, so a lock that is still open has a user that the mount could
  * not find.  Without evidence, the mount sends nothing, and the lock moves at its expiry.
@@ -28,10 +28,13 @@ void stop_confirm_restore(struct fs *fs);
 void stop_confirm_add_lock(const struct lock_owner *l);
 
 /* The same for a lease, before the search for its job.  @newest_token: as in struct loss_cause. */
-void stop_confirm_add_lease(struct fs *fs, const struct lease *h, uint64_t newest_token);
+void stop_confirm_add_lease(struct fs *fs, struct lease *h, uint64_t newest_token);
 
 /* Confirm the break that an event reports, because the holder had already given the lock up. */
 void stop_confirm_add_released(struct fs *fs, const Hf__Event *event);
+
+/* The same for a hold whose release came too late, because a break may have overtaken it. */
+void stop_confirm_add_token(struct fs *fs, const char *path, uint64_t token);
 
 /* Call when a search has found the job of the lock with this token. */
 void stop_confirm_on_found(struct fs *fs, uint64_t token);

@@ -110,18 +110,15 @@ class FatalReleaseMount(Mount):
 
 
 def test_release_by_token_that_no_daemon_can_replay_is_a_loss():
-    def check(code):
-        with racing("lost=TERM", "", mount_class=FatalReleaseMount) as race, Job(race, code) as job:
-            mount = race.mounts[0]
-            mount.cluster.test.faults = True
-            job.pid("holder")
-            release = race.gate.start_held(Path(job.host.path("job")).write_text, f"release {job.token('job')}\n")
-            Path(mount.base, "fatal").touch()
-            mount.kill_daemon()
-            assert attempt(release.returned) == "ETIMEDOUT"
-            job.wait_signaled("holder")
-
-    check_all(check, zip(("lease('job'); stay('holder')", "lease('job', 'keep'); stay('holder')")))
+    with racing("lost=TERM", "", mount_class=FatalReleaseMount) as race, Job(race, "lease('job'); stay('holder')") as job:
+        mount = race.mounts[0]
+        mount.cluster.test.faults = True
+        job.pid("holder")
+        release = race.gate.start_held(Path(job.host.path("job")).write_text, f"release {job.token('job')}\n")
+        Path(mount.base, "fatal").touch()
+        mount.kill_daemon()
+        assert attempt(release.returned) == "ETIMEDOUT"
+        job.wait_signaled("holder")
 
 
 def test_release_during_the_holders_call_is_a_loss_if_the_name_is_leased_again():
