@@ -121,6 +121,7 @@ static void release_if_notified(struct pass *pass, struct lock_owner *l)
     (void)pass;
     if (l->notice == NOTICE_NONE || lock_owner_awaits_job(l))
         return;
+    stop_confirm_add_lock(l); /* The outage may have hidden a break. */
     lose(l);
     flock_release_owner(l);
 }
@@ -228,7 +229,7 @@ static void give_up(struct fs *fs, struct lock_owner *l, struct loss_cause cause
         fs->loss.on_real_loss(fs, l->uid, cause.reason);
         fence_note_loss(l, process);
     }
-    if (cause.reason == LOSS_BROKEN || cause.reason == LOSS_UNKNOWN)
+    if (has_job)
         stop_confirm_add_lock(l);
     lose(l);
     flock_release_owner(l); /* Releases any remaining ranges; may free `l`. */

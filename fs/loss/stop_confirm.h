@@ -11,7 +11,7 @@
  * The exit of a job closes its descriptors, so a lock that is still open has a user that the mount could
  * not find.  Without evidence, the mount sends nothing, and the lock moves at its expiry.
  *
- * After missed events, the mount cannot tell a break from another loss, and confirms each.  That has no
+ * After an outage, the mount cannot tell a break from another loss, and confirms each.  That has no
  * effect on a lock that was not broken. */
 #ifndef HOLDFAST_FS_LOSS_STOP_CONFIRM_H
 #define HOLDFAST_FS_LOSS_STOP_CONFIRM_H
