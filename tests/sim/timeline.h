@@ -15,8 +15,8 @@ enum fact_type {
     FACT_FILE = 1 << 0,
     FACT_DIRECTORY = 1 << 1,
     FACT_LEASE = 1 << 2,
-    FACT_LOCK = 1 << 3, /* A hold of a session. */
-    FACT_WAITER = 1 << 4,
+    FACT_LOCK = 1 << 3,   /* A hold of a session. */
+    FACT_WAITER = 1 << 4, /* Or a lock-delay. */
     FACT_RENAME =
         1 << 5, /* The name has just been renamed, perhaps without a file; `id` is the new name. */
 };
