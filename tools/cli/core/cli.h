@@ -47,6 +47,7 @@ enum cli_exit {
 };
 
 #define CLI_SESSION_TTL_MS 10000
+#define CLI_RUN_TTL_MS     45000 /* As on a mount, so that both survive the same outage. */
 #define CLI_RUN_GRACE_MS   5000
 #define CLI_DEFAULT_MOUNT  "/locks"
 
@@ -68,6 +69,7 @@ struct cli {
      * container.  Used only in error messages. */
     char *hidden_socket;
     bool by_mount;           /* The subcommand may use a mount's proxy socket. */
+    bool takes_locks;        /* The subcommand acquires locks; see cli_check_name(). */
     const char *found;       /* Mount that supplied the node addresses, or NULL. */
     const char *tls_dir;     /* --tls or $HOLDFAST_TLS; NULL = plaintext. */
     struct tls_context *tls; /* Loaded from tls_dir on first use. */
@@ -102,6 +104,7 @@ struct cli {
     void (*on_session)(void *arg, enum client_session_event event); /* May be NULL. */
     void (*on_event)(void *arg, const Hf__Event *event); /* Receives cluster events; may be NULL. */
     void (*on_gap)(void *arg);
+    bool (*is_checking_holds)(void *arg); /* See client_config. */
     /* Called when an event subscription takes effect; see client_config.on_watch. */
     void (*on_watch)(void *arg, uint64_t version, uint64_t index);
     void *watch_arg;
@@ -139,7 +142,9 @@ char *cli_cluster_of(const char *directory);
  * Return: NULL with errno set if the mount timed out. */
 char *cli_name_below(const char *directory, const char *rest, size_t *ret_above);
 
-/* Close the client, and with it the session. */
+/* Close the client, and with it the session.  After cli_close_client(), cli_connect() takes the same
+ * route again. */
+void cli_close_client(struct cli *cli);
 void cli_disconnect(struct cli *cli);
 
 /* Return the milliseconds that remain of --timeout. */
@@ -178,11 +183,12 @@ bool cli_path_valid(const char *path);
  * Return: an exit code. */
 int cli_refuse_wait_directory(const char *argument, const char *directory, const char *rest);
 
-/* Warn if a lock name looks like a path through a wait directory.  Released versions accept it. */
-void cli_warn_wait_name(const char *name);
-
-/* Warn if the cluster is found through a subdirectory of a mount, where a name is not the file of that name. */
-void cli_warn_outside_volume(const struct cli *cli, const char *name);
+/* Check that a lock name is the same lock as the file of that name on the mount.  It is not if it has
+ * a wait directory, or if the mount shows only a subdirectory.  The mismatch is an error only with
+ * cli->takes_locks, so that an existing hold can still be shown and released.
+ *
+ * Return: an exit code. */
+int cli_check_name(const struct cli *cli, const char *name);
 
 /* Return true if the lock name `lock` is inside `directory`, at any depth. */
 bool lock_is_below(struct bytes lock, struct bytes directory);

@@ -194,8 +194,7 @@ int cli_connect(struct cli *cli, bool with_session)
         config.uid = (uint32_t)getuid();
         config.pid = (uint32_t)getpid();
     }
-    /* A longer --ttl is renewed as often as the default, so that an outage can use all the extra
-     * time. */
+    /* A longer TTL is renewed as often as this one, so that an outage can use all the extra time. */
     config.session_pace_ms = config.lease_pace_ms = CLI_SESSION_TTL_MS;
     config.grace_ms = cli->grace_ms;
     config.open_with_acquire = cli->open_with_acquire;
@@ -206,6 +205,7 @@ int cli_connect(struct cli *cli, bool with_session)
     config.on_session = cli->on_session;
     config.on_event = cli->on_event;
     config.on_gap = cli->on_gap;
+    config.is_checking_holds = cli->is_checking_holds;
     config.on_watch = cli->on_watch;
     config.arg = cli->watch_arg;
     int rc = client_new(&config, &cli->client);
@@ -228,14 +228,8 @@ static void on_client_gone(void *arg)
     ((struct cli *)arg)->client_gone = true;
 }
 
-void cli_disconnect(struct cli *cli)
+void cli_close_client(struct cli *cli)
 {
-    free(cli->hidden_socket);
-    cli->hidden_socket = NULL;
-    if (cli->client == NULL) {
-        forget_socket(cli);
-        return;
-    }
     uint64_t close_ms = cli->holds_nothing ? 1 : CLOSE_GRACE_MS;
     client_close(cli->client, cli->leaves_session ? 0 : close_ms, on_client_gone, cli);
     while (!cli->client_gone)
@@ -245,6 +239,14 @@ void cli_disconnect(struct cli *cli)
     for (unsigned i = 0; i < 2 && !cli->own_signals; i++)
         uv_close((uv_handle_t *)&cli->signals[i], NULL);
     (void)uv_run(&cli->loop, UV_RUN_DEFAULT);
+}
+
+void cli_disconnect(struct cli *cli)
+{
+    free(cli->hidden_socket);
+    cli->hidden_socket = NULL;
+    if (cli->client != NULL)
+        cli_close_client(cli);
     forget_socket(cli);
 }
 

@@ -53,28 +53,25 @@ int cli_refuse_wait_directory(const char *argument, const char *directory, const
                     argument);
 }
 
-void cli_warn_wait_name(const char *name)
-{
-    if (lock_name_has_wait(name))
-        (void)cli_fail(
-            0,
-            "warning: the name %s is a lock of its own, and mounts hide it; to wait for a "
-            "lock, remove the " LOCK_WAIT_PREFIX " component and use --wait",
-            name);
-}
-
-void cli_warn_outside_volume(const struct cli *cli, const char *name)
+int cli_check_name(const struct cli *cli, const char *name)
 {
     const char *mount = cli->mount != NULL ? cli->mount : CLI_DEFAULT_MOUNT;
+    if (cli->takes_locks && lock_name_has_wait(name))
+        return cli_fail(EXIT_USAGE,
+                        "the name %s would be a lock of its own, which mounts hide; to wait for a "
+                        "lock, remove the " LOCK_WAIT_PREFIX " component and use --wait",
+                        name);
     if (cli->cluster != NULL || name[0] == '\0')
-        return;
+        return EXIT_DONE;
     AUTO_FREE char *volume = cli_name_below(mount, "", NULL);
+    if (volume == NULL && cli->takes_locks)
+        return cli_fail_mount(mount);
     if (volume == NULL || volume[0] == '\0' || lock_is_below(bytes_str(name), bytes_str(volume)))
-        return;
-    (void)cli_fail(0,
-                   "warning: the name %s and the file %s/%s are different locks, because %s shows "
-                   "only the directory %s; to use the file's lock, pass its path",
-                   name, mount, name, mount, volume);
+        return EXIT_DONE;
+    return cli_fail(cli->takes_locks ? EXIT_USAGE : EXIT_DONE,
+                    "%sthe name %s and the file %s/%s are different locks, because %s shows only "
+                    "the directory %s; to use the file's lock, pass its path",
+                    cli->takes_locks ? "" : "warning: ", name, mount, name, mount, volume);
 }
 
 /* Translate an absolute path to a lock name, using its longest prefix that is on a mount. */
@@ -195,7 +192,7 @@ int cli_path(struct cli *cli, const char *argument, char **ret_path)
     else if (code == EXIT_DONE)
         path = xstrdup(argument);
     if (code == EXIT_DONE && file == NULL && argument[0] != '/')
-        cli_warn_outside_volume(cli, argument);
+        code = cli_check_name(cli, argument);
     free(file);
     if (code == EXIT_DONE && path != NULL && path[0] != '\0' && !cli_path_valid(path)) {
         free(path);

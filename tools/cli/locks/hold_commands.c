@@ -67,8 +67,6 @@ static int targets_connect(struct cli *cli,
             return cli_fail(EXIT_USAGE, "the root directory cannot be locked");
         RETURN_IF_FAILED(cli_check_overlap(words, ret->paths, i, opt->count > 1, true));
         bool is_name = words[i][0] != '/' && (has_cluster || cli->cluster == NULL);
-        if (is_name)
-            cli_warn_wait_name(words[i]);
         if (opt->any)
             RETURN_IF_FAILED(cli_check_pattern(words[i], is_name));
     }
@@ -279,7 +277,7 @@ int cli_acquire(struct cli *cli, const struct cli_options *options, int n, char 
     struct cli_result r = {0};
     char generated[CLI_OWNER_BYTES], program[LOCK_NAME_BYTES_MAX + 1];
     AUTO(targets_deinit) struct targets t = {0};
-    cli->by_mount = true;
+    cli->by_mount = cli->takes_locks = true;
     cli_make_owner(generated);
     const char *owner = opt->owner != NULL ? opt->owner : generated;
     if (owner[0] == '\0' || strlen(owner) > LOCK_OWNER_BYTES_MAX)

@@ -133,14 +133,13 @@ int run_resolve_arguments(struct run *r)
 {
     dev_t first_device = 0;
     char *paths[LOCK_POOL_MAX];
+    r->cli->takes_locks = true;
     RETURN_IF_FAILED(classify_all(r));
     for (unsigned i = 0; i < r->n_words; i++) {
         RETURN_IF_FAILED(r->by_name ? place_of_name(r->words[i], r->opt->tree, &r->places[i])
                                     : resolve_path(r, i, &first_device));
-        if (r->by_name && !r->opt->quiet)
-            cli_warn_wait_name(r->words[i]);
         if (r->by_name)
-            cli_warn_outside_volume(r->cli, r->words[i]);
+            RETURN_IF_FAILED(cli_check_name(r->cli, r->places[i].path));
         paths[i] = r->places[i].path;
         RETURN_IF_FAILED(cli_check_overlap(
             r->words, paths, i, cli_n_needed(r->lock, r->n_words) > 1, r->by_name || r->lock->any));

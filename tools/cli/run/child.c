@@ -66,8 +66,7 @@ static void on_guard_exit(struct child *c, int status)
         return;
     c->is_unguarded = c->is_killing = true;
     c->state->command_only = false;
-    run_report("the guard process has died; SIGKILL sent to the command%s",
-               descendants_are_visible() ? " and its descendants" : "");
+    run_report("the guard process has died; SIGKILL sent to the command and its descendants");
 }
 
 static void reap(struct child *c)
@@ -217,7 +216,7 @@ void child_deinit(struct child *c)
     }
     (void)uv_run(c->loop, UV_RUN_NOWAIT);
     end_witness(c);
-    if (c->guard != 0 && (c->over || !c->state->is_keeping)) {
+    if (c->guard != 0 && (c->over || c->pid == 0 || c->callbacks.free_locks == NULL)) {
         (void)kill(c->guard, SIGKILL);
         (void)waitpid(c->guard, NULL, 0);
     }
@@ -288,7 +287,8 @@ static int start_guard(struct child *c, char **command, int *ret_link_fd)
                                          .become_command = become_command,
                                          .arg = &launch,
                                          .keep_locks = c->callbacks.keep_locks,
-                                         .keep_arg = c->callbacks.arg});
+                                         .free_locks = c->callbacks.free_locks,
+                                         .locks_arg = c->callbacks.arg});
     }
     (void)close(fds[1]);
     c->guard = c->descendants.guard = pid > 0 ? pid : 0;

@@ -374,16 +374,3 @@ void descendants_kill_children(const struct descendants *d)
 }
 
 /* ---- Unresponsive processes ------------------------------------------------------------------ */
-
-static uint64_t mask_of(const char *status, const char *key)
-{
-    return strtoull(proc_value(status, key), NULL, 16);
-}
-
-bool process_has_pending(pid_t pid, int number)
-{
-    char text[8192];
-    (void)proc_read((uint32_t)pid, "status", text, sizeof text);
-    uint64_t pending = mask_of(text, "SigPnd") | mask_of(text, "ShdPnd");
-    return (pending & ~mask_of(text, "SigBlk") & UINT64_C(1) << (number - 1)) != 0;
-}

@@ -181,6 +181,8 @@ static void on_signal(struct child *c, struct signal_note s, unsigned receivers)
         (c->guard != 0 && s.sender == (uint32_t)c->guard))
         return;
     c->was_told_to_stop |= s.number == SIGTERM && s.sender != (uint32_t)c->pid;
+    c->was_interrupted |= (s.number == SIGTERM || s.number == SIGINT || s.number == SIGQUIT) &&
+                          s.sender != (uint32_t)c->pid && !is_ignored && !c->over;
     if (s.number == SIGTSTP && (c->pid == 0 || c->ended)) {
         if (!c->in_grace && !is_ignored)
             (void)raise(SIGSTOP);

@@ -17,7 +17,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* The head start of `run` at the deadline.  It is below the clock allowance of the default TTL. */
+/* The head start of `run` at the deadline.  It is below the clock allowance of a 10 s TTL. */
 #define LOSS_DELAY_NS (20 * NS_PER_MS)
 #define RESIDENT_NS   (20 * NS_PER_MS) /* A shorter job does not pay for locking memory. */
 #define TICK_NS       (50 * NS_PER_MS)
@@ -31,6 +31,7 @@ struct guard {
     pid_t command;     /* 0 once it has been reaped. */
     bool is_orphaned;  /* `run` has died. */
     bool is_in_charge; /* The guard has signaled the loss, so `run` stays stopped. */
+    bool has_killed;   /* The guard has killed the job for its locks. */
     uint64_t now_ns;
     uint64_t resident_ns;                /* When to lock memory; 0 afterwards. */
     uint64_t kill_scan_ns, late_scan_ns; /* When the next scans may start. */
@@ -139,12 +140,13 @@ static void end_job(struct guard *g)
     uint64_t signal_ns = s->signal_boot_ns;
     if (g->is_orphaned || s->has_killed_early || is_due(g, s->kill_boot_ns)) {
         s->command_only = false;
+        g->has_killed = true;
         g->is_in_charge |= !atomic_exchange(&s->is_lost, true);
         kill_job(g);
     } else if (signal_ns != 0 && is_due(g, signal_ns + LOSS_DELAY_NS) &&
                !atomic_exchange(&s->is_lost, true)) {
         g->is_in_charge = true;
-        s->command_only = s->command_only && s->kill_boot_ns == 0;
+        s->command_only = false;
         notify(g, (struct signal_note){0});
         if (job_signals_all(s, g->config->loss_signal))
             descendants_stop(&g->descendants, g->config->loss_signal, g->command, false);
@@ -198,7 +200,7 @@ static void end_large_job(struct guard *g)
 static void keep_locks(struct guard *g)
 {
     if (g->state->is_keeping) {
-        g->config->keep_locks(g->config->keep_arg);
+        g->config->keep_locks(g->config->locks_arg);
         (void)is_due(g, g->now_ns + TICK_NS);
     }
 }
@@ -291,6 +293,14 @@ static void become_resident(struct guard *g)
     g->may_mlock = false;
 }
 
+static _Noreturn void exit_as_orphan(const struct guard *g)
+{
+    if (g->config->free_locks != NULL)
+        g->config->free_locks(g->config->locks_arg,
+                              child_exit_code(g->has_killed ? SIGKILL : g->state->status));
+    _exit(0);
+}
+
 void guard_run(const struct guard_config *config)
 {
     struct guard g = {.config = config, .state = config->state, .run = getppid()};
@@ -309,10 +319,12 @@ void guard_run(const struct guard_config *config)
         g.wake_ns = g.now_ns + 3600 * NS_PER_S;
         continue_run(&g);
         bool is_over = g.state->is_empty || (g.state->has_ended && g.state->command_only);
-        if (is_over && (!g.state->is_following || g.is_in_charge || g.is_orphaned))
-            _exit(0);
-        become_resident(&g);
+        /* A SIGKILL to the group can end the job before `run`, so the guard waits until `run` has
+         * either died or killed it. */
+        if (is_over && g.is_orphaned)
+            exit_as_orphan(&g);
         if (!is_over) {
+            become_resident(&g);
             end_job(&g);
             end_rest(&g);
             scan_late_job(&g);

@@ -5,7 +5,7 @@
  *
  * The guard is the parent of the command and the subreaper of its descendants.  No signal to the job's
  * group or from its terminal reaches it.  It ends the job if `run` dies or misses the locks' deadline,
- * and `run` ends the job if the guard dies.  A parent in another session also leaves it unchanged
+ * and `run` ends the job if the guard dies.  The survivor then frees the locks.  A parent in another session also leaves it unchanged
  * whether the job's group is orphaned, on which Ctrl-Z and hang-ups depend.
  *
  * A signal does not show whether it was sent to a process or to its group.  The witness reports every
@@ -79,8 +79,10 @@ struct guard_config {
     void *arg;
     /* Called repeatedly to renew the locks in place of `run`, while the job has a process that its user
      * may not signal.  Must not block.  May be NULL. */
-    void (*keep_locks)(void *keep_arg);
-    void *keep_arg;
+    void (*keep_locks)(void *locks_arg);
+    /* Called before the guard exits, if `run` has died and the job has exited.  May be NULL. */
+    void (*free_locks)(void *locks_arg, int exit_code);
+    void *locks_arg;
 };
 
 /* Run the guard in a new child process that blocks all signals. */

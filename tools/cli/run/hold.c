@@ -15,13 +15,13 @@
 #include "tools/cli/run/run.h"
 
 #include "raftstore/client/deadline.h"
+#include "raftstore/client/session_retry.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
-#define RESPONSE_MS 5000 /* Request timeout; after it, the locks are left to expire. */
 #define LAST_TRY_MS 200  /* Request timeout if the cluster has just been silent for that long. */
 #define CHECK_MS    1000 /* Maximum interval between lease checks. */
 
@@ -53,7 +53,7 @@ static uint64_t longest_ttl_ms(const struct run *r)
 
 static uint64_t response_ms(const struct run *r)
 {
-    return r->is_cut_off ? LAST_TRY_MS : RESPONSE_MS;
+    return r->is_cut_off ? LAST_TRY_MS : RUN_RESPONSE_MS;
 }
 
 /* ---- One command for each lock --------------------------------------------------------------- */
@@ -66,6 +66,7 @@ static void on_hold_response(void *arg, const struct client_result *result)
     h->deadline_boot_ns = done ? result->deadline_boot_ns : 0;
     h->status = result->status;
     h->code = result->status == 0 ? result->result->code : 0;
+    r->may_be_broken |= result->status == 0 && !done;
     r->timed_out |= result->status != 0 && result->status != -EPERM;
     if (result->status == -EPERM)
         (void)snprintf(r->denial, sizeof r->denial, "not authorized: %s", result->text);
@@ -80,10 +81,13 @@ static void submit_for_each(struct run *r, Hf__Command *command)
     command->outcome = r->result;
     command->run_ms = r->run_ms;
     for (unsigned i = 0; i < r->grant.n; i++) {
-        ProtobufCBinaryData path = pack_binary(bytes_str(r->places[r->grant.index[i]].path));
+        const char *moved = r->holds[i].broken_path;
+        ProtobufCBinaryData path =
+            pack_binary(bytes_str(moved != NULL ? moved : r->places[r->grant.index[i]].path));
         command->paths = &path;
         command->n_paths = 1;
-        command->token = r->grant.token[i];
+        /* A confirmation names the owner, because a rename gives the hold a new token. */
+        command->token = command->op != LOCK_OP_CONFIRM_STOP ? r->grant.token[i] : 0;
         r->holds[i].run = r;
         r->holds[i].status = -ECANCELED;
         r->holds[i].deadline_boot_ns = 0;
@@ -100,12 +104,12 @@ static bool send_for_each(struct run *r, Hf__Command *command)
     return (r->n_in_flight == 0 || cli_run(r->cli, &r->all_replied)) && !r->timed_out;
 }
 
-/* Release the hold on path `i` that has `token`, or that of r->owner if `token` is 0. */
-static void send_release(struct run *r, unsigned i, uint64_t token)
+/* Send `op` for the hold on path `i` that has `token`, or that of r->owner if `token` is 0. */
+static void send_unawaited(struct run *r, enum lock_op op, unsigned i, uint64_t token)
 {
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path = pack_binary(bytes_str(r->places[i].path));
-    command.op = LOCK_OP_RELEASE;
+    command.op = op;
     command.paths = &path;
     command.n_paths = 1;
     command.token = token;
@@ -119,14 +123,21 @@ static void send_release(struct run *r, unsigned i, uint64_t token)
 void run_release_grant(struct run *r, const struct cli_grant *grant)
 {
     for (unsigned i = 0; i < grant->n; i++)
-        send_release(r, grant->index[i], grant->token[i]);
+        send_unawaited(r, LOCK_OP_RELEASE, grant->index[i], grant->token[i]);
 }
 
 void run_abandon_owner(struct run *r)
 {
     for (unsigned i = 0; i < r->n_words; i++)
-        send_release(r, i, 0);
+        send_unawaited(r, LOCK_OP_RELEASE, i, 0);
     cli_make_owner(r->owner);
+}
+
+void run_confirm_unused(struct run *r)
+{
+    r->may_be_broken = false;
+    for (unsigned i = 0; i < r->n_words && client_level(r->cli->client) >= LOCK_LEVEL_STOPS; i++)
+        send_unawaited(r, LOCK_OP_CONFIRM_STOP, i, 0);
 }
 
 /* ---- Leases ---------------------------------------------------------------------------------- */
@@ -310,7 +321,7 @@ static void check_by_query(struct run *r)
         Hf__Query query = HF__QUERY__INIT;
         query.what = HF__QUERY__WHAT__TOKEN;
         query.token = r->grant.token[i];
-        r->n_verifying += client_query(client, &query, RESPONSE_MS, false, on_verified, r) == 0;
+        r->n_verifying += client_query(client, &query, RUN_RESPONSE_MS, false, on_verified, r) == 0;
     }
     if (r->n_verifying > 0)
         (void)cli_run(r->cli, &r->is_verified);
@@ -398,6 +409,7 @@ void run_release_and_close(struct run *r)
         run_release(r);
         return;
     }
+    r->has_closed_session = true;
     uv_update_time(&r->cli->loop);
     (void)uv_timer_start(&r->message_timer, on_close_timeout, response_ms(r), 0); /* Cannot fail. */
     (void)cli_run(r->cli, &r->all_replied);
@@ -421,7 +433,8 @@ static void leave_note(struct run *r, int exit_code)
 void run_hold_end(struct run *r, int exit_code)
 {
     uint64_t now_ns = now_boot_ns();
-    if (!run_uses_leases(r) || now_ns >= r->least_boot_ns) {
+    bool allows_retry = exit_code != 0 && r->opt->release_on_failure;
+    if (!run_uses_leases(r) || now_ns >= r->least_boot_ns || allows_retry) {
         run_release_and_close(r);
         return;
     }
@@ -438,8 +451,39 @@ void run_hold_end(struct run *r, int exit_code)
         warn_denied(r, "renew the locks for the rest of --at-least");
 }
 
+void run_confirm_stop(struct run *r)
+{
+    struct cli *cli = r->cli;
+    Hf__Command command = HF__COMMAND__INIT;
+    if (client_level(cli->client) < LOCK_LEVEL_STOPS)
+        return;
+    if (r->has_closed_session) {
+        cli_close_client(cli);
+        cli->open_with_acquire = false;
+        if (cli_connect(cli, true) != EXIT_DONE)
+            return;
+    }
+    command.op = LOCK_OP_CONFIRM_STOP;
+    command.owner = pack_binary(bytes_str(r->owner));
+    r->result = LOCK_OUTCOME_UNKNOWN; /* The history already has the break. */
+    r->run_ms = 0;
+    cli->interrupted = false;
+    /* The break may have ended the session too.  If all attempts fail, the locks move when they
+     * would have expired. */
+    bool is_pending = true;
+    for (unsigned n = 1; is_pending && send_for_each(r, &command); n++) {
+        is_pending = false;
+        for (unsigned i = 0; i < r->grant.n; i++)
+            is_pending |= client_should_retry(r->holds[i].code, n);
+    }
+}
+
 void run_hold_deinit(struct run *r)
 {
     forget(r);
+    for (unsigned i = 0; i < LOCK_PATHS_MAX; i++) {
+        free(r->holds[i].broken_path);
+        r->holds[i].broken_path = NULL;
+    }
     uv_close((uv_handle_t *)&r->renew_timer, NULL);
 }

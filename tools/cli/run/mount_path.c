@@ -282,29 +282,18 @@ static int check_access(const char *argument, const struct place *p)
     return cli_fail_mount(p->root);
 }
 
-/* Refuse an ordinary symbolic link on the mount.  The cluster would lock the link's own name, whereas
- * flock(1) locks its target, so the two would not exclude each other.  A link that is a lock has a
- * report. */
-static int check_link(const char *argument, const struct place *p)
+int place_refuse_link(const char *argument, const struct place *p)
 {
-    AUTO_FREE char *file = place_join(p->root, p->path + p->above);
-    if (file == NULL)
+    AUTO_FREE char *file = p->root != NULL ? place_join(p->root, p->path + p->above) : NULL;
+    if (file == NULL || lock_name_is_tree(bytes_str(p->path)))
         return EXIT_DONE;
-    char target[PATH_MAX], first;
+    char target[PATH_MAX];
     ssize_t n;
     do
         n = readlink(file, target, sizeof target);
     while (n < 0 && cli_wait_retries_call(file));
     if (n < 0)
         return errno == ETIMEDOUT ? cli_fail_mount(p->root) : EXIT_DONE;
-    AUTO_FREE char *report = xasprintf("%s/" LOCK_COMPONENT_RESERVED "/locks/%s", p->root, p->path);
-    int fd = open(report, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return EXIT_DONE;
-    bool is_ordinary = read(fd, &first, 1) == 0;
-    (void)close(fd);
-    if (!is_ordinary)
-        return EXIT_DONE;
     return cli_fail(EXIT_REFUSED,
                     "%s is a symbolic link, whose lock would not exclude the users of its target; "
                     "lock the target, %.*s",
@@ -386,8 +375,6 @@ int place_find(const char *argument, bool tree, struct place *ret)
     RETURN_IF_FAILED(cli_refuse_wait_directory(argument, p.root, p.path + p.above));
     p.creates_parents = !tree && !place_has_path_syntax(argument) && is_cwd_within(p.root);
     RETURN_IF_FAILED(check_access(argument, &p));
-    if (!tree)
-        RETURN_IF_FAILED(check_link(argument, &p));
     *ret = p;
     p = (struct place){0};
     return EXIT_DONE;

@@ -3,7 +3,7 @@
  * The locks are bound to this process's session.  The local clock determines how long they remain
  * valid.  If that deadline passes without a response from the cluster, or a lock is broken, the
  * command is signaled.  It is killed when the grace period ends, and only then does the cluster
- * grant an expired lock to another client.  The guard (guard.h) does both if this process cannot. */
+ * grant a lost lock to another client.  The guard (guard.h) does both if this process cannot. */
 #include "tools/cli/run/run.h"
 
 #include "raftstore/client/deadline.h"
@@ -44,10 +44,6 @@ static void report_signal(const struct run *r, const char *event, int number)
         known != NULL ? xasprintf("SIG%s", known) : xasprintf("signal %d", number);
     if (!r->child.ended)
         run_report("%s; %s sent to %s", event, name, r->command[0]);
-    else if (!descendants_are_visible())
-        run_report(
-            "%s; the descendants of %s cannot be signaled without /proc, so stop them yourself",
-            event, r->command[0]);
     else if (job_signals_all(r->child.state, number))
         run_report("%s; %s sent to the descendants of %s", event, name, r->command[0]);
     else
@@ -114,10 +110,8 @@ void run_lose(struct run *r, const char *why)
         return;
     r->lost = true;
     bool is_signaled = atomic_exchange(&r->child.state->is_lost, true);
-    if (r->cli->grace_ms != 0)
-        begin_grace(r);
-    else
-        (void)uv_timer_start(&r->message_timer, on_late, LATE_MS, LATE_MS); /* Cannot fail. */
+    r->is_lost_in_outage = why == run_lost_silence;
+    begin_grace(r);
     if (!is_signaled)
         child_stop(&r->child, loss_signal(r));
     AUTO_FREE char *names = names_and_tokens(r);
@@ -144,12 +138,14 @@ static void on_event(void *arg, const Hf__Event *e)
 {
     struct run *r = arg;
     struct buf why = BUF_INIT;
-    bool is_held = false;
+    struct run_hold *h = NULL;
     r->needs_check |= e->type == LOCK_EFFECT_ENDED;
     for (unsigned i = 0; i < r->grant.n; i++)
-        is_held |= e->token == r->grant.token[i];
-    if (e->type != LOCK_EFFECT_ENDED || !is_held)
+        h = e->token == r->grant.token[i] ? &r->holds[i] : h;
+    if (e->type != LOCK_EFFECT_ENDED || h == NULL)
         return;
+    if (e->code == LOCK_BROKEN && e->path.len > 0 && h->broken_path == NULL && r->child.pid != 0)
+        h->broken_path = xasprintf("%.*s", (int)e->path.len, (const char *)e->path.data);
     r->was_taken |= e->code == LOCK_BROKEN || (e->code == LOCK_RELEASED && !r->is_releasing);
     if (r->grant.n > 1)
         buf_printf(&why, "token %llu ", (unsigned long long)e->token);
@@ -169,6 +165,8 @@ static void on_retry(uv_timer_t *timer);
 static void on_token(void *arg, const struct client_reply *reply)
 {
     struct run *r = arg;
+    r->n_checking--;
+    r->has_failed_check |= reply->status != 0;
     if (reply->status == 0 && reply->query->code == LOCK_NOT_FOUND)
         run_lose(r, run_lost_unknown);
     else if (reply->status == -EBUSY && relies(r))              /* The node is overloaded; retry. */
@@ -180,13 +178,23 @@ static void on_gap(void *arg)
 {
     struct run *r = arg;
     r->needs_check = true;
+    r->has_failed_check = false;
     for (unsigned i = 0; i < r->grant.n && relies(r); i++) {
         Hf__Query query = HF__QUERY__INIT;
         query.what = HF__QUERY__WHAT__TOKEN;
         query.token = r->grant.token[i];
         /* Fails only when the client is closing. */
-        (void)client_query(r->cli->client, &query, CLIENT_NO_TIMEOUT, false, on_token, r);
+        r->n_checking +=
+            client_query(r->cli->client, &query, CLIENT_NO_TIMEOUT, false, on_token, r) == 0;
     }
+}
+
+/* Between a grant and the start of the command, the check is due but not yet sent. */
+static bool is_checking_holds(void *arg)
+{
+    const struct run *r = arg;
+    return r->child.pid == 0 ? r->decided && r->needs_check
+                             : relies(r) && (r->n_checking > 0 || r->has_failed_check);
 }
 
 static void on_retry(uv_timer_t *timer)
@@ -212,11 +220,10 @@ static void publish_deadlines(uv_prepare_t *handle)
             : r->child.state->signal_boot_ns != 0 ? r->child.state->signal_boot_ns
                                                   : 1;
     child_set_deadlines(
-        &r->child,
-        (struct job_deadlines){
-            .late_boot_ns = deadline_before_grace(at_ns, r->cli->session_ttl_ms / 3),
-            .signal_boot_ns = at_ns,
-            .kill_boot_ns = grace_ms != 0 ? deadline_grace_end(at_ns, at_ns, grace_ms) : 0});
+        &r->child, (struct job_deadlines){
+                       .late_boot_ns = deadline_before_grace(at_ns, r->cli->session_ttl_ms / 3),
+                       .signal_boot_ns = at_ns,
+                       .kill_boot_ns = deadline_grace_end(at_ns, at_ns, grace_ms)});
 }
 
 /* ---- The time limit -------------------------------------------------------------------------- */
@@ -226,7 +233,7 @@ static void on_limit(struct boot_timer *timer)
 {
     struct run *r = timer->arg;
     char limit[32];
-    bool kills = r->is_overtime || r->cli->grace_ms == 0;
+    bool kills = r->is_overtime;
     if (r->child.over)
         return;
     r->is_overtime = true;
@@ -238,7 +245,7 @@ static void on_limit(struct boot_timer *timer)
                        clock_boot_ns(clock_system()) + r->cli->grace_ms * NS_PER_MS);
     AUTO_FREE char *event = xasprintf("%s has exceeded --at-most %s", r->command[0],
                                       text_of_duration(r->opt->at_most_ms, limit));
-    if (descendants_are_visible() && job_signals_all(r->child.state, number))
+    if (job_signals_all(r->child.state, number))
         run_report("%s; SIG%s sent to it and its descendants", event, sigabbrev_np(number));
     else
         report_signal(r, event, number);
@@ -338,9 +345,6 @@ static void on_left(uv_timer_t *timer)
 static void on_late(uv_timer_t *timer)
 {
     struct run *r = timer->data;
-    int last_signal = r->child.in_grace ? SIGKILL : loss_signal(r);
-    if (!r->child.ended && !process_has_pending(r->child.pid, last_signal))
-        return; /* The command has received the signal and may take time to clean up. */
     char *left = descendants_text(&r->child.descendants);
     if (left != NULL)
         run_report("the locks are lost; not waiting any longer for %s", left);
@@ -348,39 +352,30 @@ static void on_late(uv_timer_t *timer)
     r->gave_up = true;
 }
 
-static void warn_about_host(const struct run *r, run_reporter *report)
-{
-    if (!descendants_are_visible())
-        report("warning: /proc is missing or shows another PID namespace, so the descendants of %s "
-               "would continue after a lost lock; mount /proc, as with 'unshare --mount-proc'",
-               r->command[0]);
-    memory_limit_warn(report);
-}
-
 /* Run the command and wait for it and its descendants.  @ret_ran: true if exec succeeded. */
 static int run_it(struct run *r, bool *ret_ran)
 {
     struct cli *cli = r->cli;
     *ret_ran = false;
-    r->was_taken = false; /* An earlier grant may have been released. */
+    r->was_taken = r->may_be_broken = false; /* An earlier grant may have been released. */
     set_environment(r);
     publish_deadlines(&r->publish);
+    r->start_boot_ns = clock_boot_ns(clock_system());
     int error = child_start(&r->child, r->command);
     if (error < 0)
         return cli_fail(EXIT_OS, "cannot start the command: %s", strerror(-error));
     (void)uv_prepare_start(&r->publish, publish_deadlines); /* Cannot fail. */
-    uint64_t start_ns = clock_boot_ns(clock_system());
     r->limit = (struct boot_timer){.cb = on_limit, .arg = r};
     if (r->opt->at_most_ms != 0)
         boot_timer_set(client_timers(cli->client), &r->limit,
-                       start_ns + r->opt->at_most_ms * NS_PER_MS);
+                       r->start_boot_ns + r->opt->at_most_ms * NS_PER_MS);
     if (r->opt->quiet) /* Only now, because cron would mail the warnings of a skipped run. */
-        warn_about_host(r, run_report);
+        memory_limit_warn(run_report);
     if (r->needs_check)
         on_gap(r);
     while (!r->child.ended && !r->gave_up)
         (void)uv_run(&cli->loop, UV_RUN_ONCE);
-    r->run_ms = (clock_boot_ns(clock_system()) - start_ns) / NS_PER_MS;
+    r->run_ms = (clock_boot_ns(clock_system()) - r->start_boot_ns) / NS_PER_MS;
     error = child_exec_error(&r->child);
     *ret_ran = error == 0;
     if (error < 0)
@@ -390,7 +385,7 @@ static int run_it(struct run *r, bool *ret_ran)
     while (!r->child.over && !r->gave_up)
         (void)uv_run(&cli->loop, UV_RUN_ONCE);
     (void)uv_timer_stop(&r->message_timer);
-    if ((r->child.state->has_killed_rest && !r->lost && descendants_are_visible()) ||
+    if ((r->child.state->has_killed_rest && !r->lost) ||
         (r->child.state->has_killed_early && !r->child.is_killing))
         report_signal(r, "the grace period has ended", SIGKILL);
     (void)uv_prepare_stop(&r->publish);
@@ -399,11 +394,77 @@ static int run_it(struct run *r, bool *ret_ran)
     return r->is_overtime ? EXIT_OVERTIME : child_exit_code(r->child.status);
 }
 
+/* Return the job's result for the history.  Stopping a service is routine.  No host repeats a scheduled
+ * job, however, so its interruption is a failure even if it handles the signal and exits with 0. */
+static uint32_t outcome_of(const struct run *r, int code)
+{
+    const struct child *c = &r->child;
+    uint32_t outcome = LOCK_OUTCOME_EXITED + (uint32_t)code;
+    if (!run_uses_leases(r))
+        return outcome |
+               (code != 0 && c->was_told_to_stop && !r->is_overtime ? LOCK_OUTCOME_STOPPED : 0);
+    return code == 0 && c->was_interrupted ? LOCK_OUTCOME_FAILED : outcome;
+}
+
+/* Find a loss that was not noticed while the job ran. */
+static void check_after_exit(struct run *r, bool ran)
+{
+    /* The command may have run past the deadline while this process was stopped. */
+    bool overslept = r->child.pid != 0 && !run_hold_is_live(r);
+    if (!overslept && !(ran && run_hold_was_taken(r)))
+        return;
+    AUTO_FREE char *names = names_and_tokens(r);
+    AUTO_FREE char *reason = explain_loss(r, overslept ? run_lost_silence : run_lost_unknown);
+    (void)cli_fail(0, "%s: lock lost before %s exited: %s", names, r->command[0], reason);
+    r->lost = true;
+    r->is_lost_in_outage = overslept;
+}
+
+static int end_after_loss(struct run *r)
+{
+    r->result = LOCK_OUTCOME_EXITED + (uint32_t)EXIT_LOST;
+    client_set_outcome(r->cli->client, r->result, r->run_ms);
+    if (!r->child.over) { /* The guard frees the locks when the last process has exited. */
+        r->cli->leaves_session = true;
+        return EXIT_LOST;
+    }
+    if (run_uses_leases(r) || (r->grant.n > 1 && !r->is_lost_in_outage)) /* Some may be held. */
+        run_release(r);
+    r->is_cut_off |= r->is_lost_in_outage || r->timed_out;
+    run_confirm_stop(r);
+    return EXIT_LOST;
+}
+
+/* Record the job's result, and give up the locks.  Return: the exit code. */
+static int end_job(struct run *r, int code, bool ran)
+{
+    r->result = outcome_of(r, code);
+    if (!r->lost)
+        check_after_exit(r, ran);
+    if (r->lost)
+        return end_after_loss(r);
+    client_set_outcome(r->cli->client, r->result, r->run_ms);
+    if (ran)
+        run_hold_end(r, code);
+    else
+        run_release_and_close(r);
+    if (r->was_taken || r->may_be_broken) /* A break has arrived since the check. */
+        run_confirm_stop(r);
+    return code;
+}
+
 static int hold_and_run_it(struct run *r)
 {
     bool ran;
+    if (!descendants_are_visible())
+        return cli_fail(
+            EXIT_OS,
+            "cannot run %s: /proc is missing or shows another PID namespace, so the job "
+            "could not be stopped after a lost lock; mount /proc, as with 'unshare "
+            "--mount-proc'",
+            r->command[0]);
     if (!r->opt->quiet)
-        warn_about_host(r, cli_report);
+        memory_limit_warn(cli_report);
     service_begin_wait(&r->service);
     int code = cli_connect(r->cli, true);
     if (code == EXIT_DONE)
@@ -414,35 +475,11 @@ static int hold_and_run_it(struct run *r)
     if (!r->held)
         return code;
     code = run_it(r, &ran);
+    code = end_job(r, r->child.is_unguarded ? child_exit_code(SIGKILL) : code, ran);
     if (r->child.is_unguarded) { /* The command's `kill -9 $PPID` means this process. */
         run_finish_reports();
         (void)raise(SIGKILL);
     }
-    r->result = LOCK_OUTCOME_EXITED + (uint32_t)code;
-    if (code != 0 && r->child.was_told_to_stop && !r->is_overtime)
-        r->result |= LOCK_OUTCOME_STOPPED;
-    /* The command may have run past the deadline while this process was stopped. */
-    bool overslept = !r->lost && r->child.pid != 0 && !run_hold_is_live(r);
-    if (overslept || (ran && !r->lost && run_hold_was_taken(r))) {
-        char *names = names_and_tokens(r);
-        AUTO_FREE char *reason = explain_loss(r, overslept ? run_lost_silence : run_lost_unknown);
-        (void)cli_fail(0, "%s: lock lost before %s exited: %s", names, r->command[0], reason);
-        free(names);
-        r->lost = true;
-    }
-    if (r->lost)
-        r->result = LOCK_OUTCOME_EXITED + (uint32_t)EXIT_LOST;
-    client_set_outcome(r->cli->client, r->result, r->run_ms);
-    if (r->lost) {
-        r->cli->leaves_session = !r->child.over && r->child.state->is_keeping;
-        if (run_uses_leases(r) && !r->cli->leaves_session) /* Some leases may still be held. */
-            run_release(r);
-        return EXIT_LOST;
-    }
-    if (ran && (code == 0 || !r->opt->release_on_failure))
-        run_hold_end(r, code);
-    else
-        run_release_and_close(r);
     return code;
 }
 
@@ -450,9 +487,6 @@ static int hold_and_run(struct run *r)
 {
     struct span *span = cli_tracing_span(r->cli, "run");
     int code = hold_and_run_it(r);
-    /* Cron would mail this warning for a skipped run, and printing can block, so it comes last. */
-    for (unsigned i = 0; i < r->n_words && r->by_name && r->opt->quiet && r->child.pid != 0; i++)
-        cli_warn_wait_name(r->words[i]);
     span_text(span, "holdfast.lock", bytes_str(r->places[r->grant.index[0]].path));
     span_text(span, "process.command", bytes_str(r->command[0]));
     span_number(span, "process.exit.code", code);
@@ -492,40 +526,11 @@ static int check_usage(const struct cli_options *options, int n, char **words)
     return cli_check_pool(&options->lock, "run", n, words);
 }
 
-static bool connect_again(struct run *r)
+static uint64_t ttl_ms_of(const struct run *r)
 {
-    struct cli *cli = r->cli;
-    uint64_t session_id = client_info(cli->client).session_id;
-    cli->spans = NULL;
-    cli->on_session = NULL;
-    cli->on_event = NULL;
-    cli->on_gap = NULL;
-    cli->open_with_acquire = false;
-    cli->loop.data = NULL;
-    if (uv_loop_init(&cli->loop) < 0 || cli_connect(cli, true) != EXIT_DONE)
-        return false;
-    if (!run_uses_leases(r))
-        client_join_session(cli->client, session_id);
-    return true;
-}
-
-/* Renews the locks from the guard process (guard.h), after `holdfast run` has died or stopped.
- *
- * The guard has a copy of the run's state, but none of its descriptors, and so connects again.  It
- * never releases the locks: they expire after the guard has exited. */
-static void run_keep_locks(void *arg)
-{
-    struct run *r = arg;
-    r->is_standing_in = r->is_standing_in || connect_again(r);
-    if (!r->is_standing_in)
-        return;
-    uint64_t now_ns = clock_boot_ns(clock_system());
-    if (run_uses_leases(r) && now_ns >= r->stand_in_boot_ns) {
-        r->stand_in_boot_ns = now_ns + r->cli->session_ttl_ms * NS_PER_MS / 5;
-        for (unsigned i = 0; i < r->grant.n; i++)
-            (void)run_renew_lease(r, i, NULL, NULL);
-    }
-    (void)uv_run(&r->cli->loop, UV_RUN_NOWAIT);
+    if (r->lock->ttl_ms != 0)
+        return r->lock->ttl_ms;
+    return r->opt->service ? CLI_SESSION_TTL_MS : CLI_RUN_TTL_MS; /* A standby takes over sooner. */
 }
 
 int cli_run_command(struct cli *cli, const struct cli_options *options, int n, char **words)
@@ -537,7 +542,8 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
                     .command = options->command,
                     .words = words,
                     .n_words = (unsigned)n};
-    const struct child_callbacks callbacks = {on_signal, on_continue, &r, run_keep_locks};
+    const struct child_callbacks callbacks = {on_signal, on_continue, &r, run_keep_locks,
+                                              run_free_locks};
     TAILQ_INIT(&r.requests);
     cli_wait_begin(r.lock->wait_ms);
     int code = run_resolve_arguments(&r);
@@ -558,13 +564,14 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
         r.child.loss_signal = loss_signal(&r);
         cli->own_signals = true;
         cli->open_with_acquire = true;
-        cli->session_ttl_ms = r.lock->ttl_ms != 0 ? r.lock->ttl_ms : CLI_SESSION_TTL_MS;
-        cli->grace_ms = r.opt->grace_given ? r.opt->grace_ms : CLI_RUN_GRACE_MS;
+        cli->session_ttl_ms = ttl_ms_of(&r);
+        cli->grace_ms = r.opt->grace_ms != 0 ? r.opt->grace_ms : CLI_RUN_GRACE_MS;
         r.child.state->is_service = r.opt->service;
         r.child.state->grace_ms = cli->grace_ms;
         cli->on_session = on_session;
         cli->on_event = on_event;
         cli->on_gap = on_gap;
+        cli->is_checking_holds = is_checking_holds;
         cli->watch_arg = &r;
         code = hold_and_run(&r);
         cli->final_signal = signal_to_die_of(&r, code);

@@ -15,6 +15,7 @@
  *     wait_message.c   reports which holder the run is waiting for
  *     report.c         prints messages without blocking
  *     hold.c           renews and releases the locks
+ *     stand_in.c       renews and releases them from the guard, in place of this process
  *     run.c            main flow, and handling of lost locks */
 #ifndef HOLDFAST_TOOLS_CLI_RUN_RUN_H
 #define HOLDFAST_TOOLS_CLI_RUN_RUN_H
@@ -71,6 +72,12 @@ int place_probe(const char *argument, bool tree, bool *ret_on_mount);
  *
  * Return: EXIT_DONE, or EXIT_USAGE after printing an error. */
 int place_of_name(const char *name, bool tree, struct place *ret);
+
+/* Refuse a path that is a symbolic link on the mount.  The cluster would lock the link's own name,
+ * whereas flock(1) locks its target, so the two would not exclude each other.
+ *
+ * Return: EXIT_DONE if it is not a link, or another exit code after printing an error. */
+int place_refuse_link(const char *argument, const struct place *p);
 
 /* Call stat() on a path on a mount, retrying during an outage until --wait is over. */
 int place_stat(const char *path, struct stat *ret);
@@ -171,10 +178,6 @@ size_t descendants_count(const struct descendants *d, bool *ret_has_foreign);
 void descendants_kill_children(const struct descendants *d);
 void descendants_open_children(struct descendants *d);
 
-/* Return true if the signal is pending and unblocked in the process.  If that lasts for seconds,
- * the process is frozen, traced or in uninterruptible sleep. */
-bool process_has_pending(pid_t pid, int number);
-
 /* Return true if `pid` is an ancestor of this process; false if not, or if /proc is unavailable. */
 bool process_is_ancestor(pid_t pid);
 
@@ -193,6 +196,7 @@ struct child_callbacks {
     void (*on_continue)(void *arg);
     void *arg;
     void (*keep_locks)(void *arg); /* See struct guard_config. */
+    void (*free_locks)(void *arg, int exit_code);
 };
 
 enum child_channel { CHILD_SIGNALS, CHILD_GUARD, CHILD_WITNESS, CHILD_CHANNELS };
@@ -233,6 +237,7 @@ struct child {
     /* Used by forward.c. */
     int ending;            /* Latest termination signal that was forwarded; 0 = none. */
     bool was_told_to_stop; /* Another process has sent SIGTERM to this one, or to its group. */
+    bool was_interrupted;  /* SIGTERM, SIGINT or SIGQUIT has arrived while the job ran. */
     uint64_t suspend_ms;   /* Loop time of a SIGTSTP that no SIGCONT has followed; otherwise 0. */
     struct held_signal held[SIGTERM + 1];
     uv_timer_t merge;
@@ -267,7 +272,7 @@ void child_stop(struct child *c, int number);
 void child_begin_grace(struct child *c);
 
 /* Free the resources.  This kills a command that is still running, but not its descendants.  A guard that
- * renews the locks stays. */
+ * has locks to free stays until the job has exited. */
 void child_deinit(struct child *c);
 
 /* Convert a wait status to a shell exit code: the exit status, or 128 plus the signal number. */
@@ -306,6 +311,8 @@ struct run_hold {
     bool renewing;
     /* The client library now renews the lease automatically, with the TTL given by --ttl. */
     bool auto_renewed;
+    char
+        *broken_path; /* Owned: the lock's name at its break, which a rename can change; or NULL. */
 };
 
 TAILQ_HEAD(run_requests, run_request); /* Used by acquire.c. */
@@ -330,11 +337,15 @@ struct run {
     struct boot_timer limit; /* Fires at the end of --at-most, and of the grace period after it. */
     bool is_overtime;        /* --at-most has ended. */
     uint32_t result;         /* enum lock_outcome, for the history. */
+    uint64_t start_boot_ns;  /* When the command started. */
     uint64_t run_ms;         /* How long the command itself has run. */
     bool held;               /* The locks were granted, so the command may run. */
     unsigned n_ended;        /* Number of sessions that the cluster has closed. */
     bool lost;               /* The locks were lost while the command was running. */
+    bool is_lost_in_outage;  /* The cause was silence, so the cluster may still be unreachable. */
     bool needs_check;        /* A lock may have been lost before the command started. */
+    unsigned n_checking;     /* Queries in flight that check for such a loss. */
+    bool has_failed_check;   /* One of those queries has failed. */
     bool gave_up;            /* A signaled process did not exit: stop waiting for it. */
     int stop_signal;         /* Signal received before the command started. */
     bool is_stopped_by_parent;
@@ -363,15 +374,17 @@ struct run {
     bool all_replied, timed_out;
     char denial[300]; /* Why the cluster denied one of those requests; "" if it denied none. */
     /* The check after the command's exit. */
-    unsigned n_verifying;   /* Number of queries in flight. */
-    bool is_verified;       /* All queries have completed. */
-    bool is_cut_off;        /* A query has timed out. */
-    bool is_releasing;      /* The check is a release, whose own event is not a loss. */
-    bool was_taken;         /* Another client has broken or released a lock. */
-    uint64_t kept_boot_ns;  /* The locks cannot expire before this time. */
-    uint64_t least_boot_ns; /* End of the minimum hold time (--at-least). */
-    uv_timer_t renew_timer; /* Periodically checks whether leases need renewal. */
-    /* Used by run_keep_locks(), in the guard. */
+    unsigned n_verifying;    /* Number of queries in flight. */
+    bool is_verified;        /* All queries have completed. */
+    bool is_cut_off;         /* A query has timed out. */
+    bool is_releasing;       /* The check is a release, whose own event is not a loss. */
+    bool was_taken;          /* Another client has broken or released a lock. */
+    bool may_be_broken;      /* The cluster has rejected a command for one of the locks. */
+    bool has_closed_session; /* Further commands need a new client. */
+    uint64_t kept_boot_ns;   /* The locks cannot expire before this time. */
+    uint64_t least_boot_ns;  /* End of the minimum hold time (--at-least). */
+    uv_timer_t renew_timer;  /* Periodically checks whether leases need renewal. */
+    /* Used by stand_in.c, in the guard. */
     bool is_standing_in;
     uint64_t stand_in_boot_ns; /* When the leases are renewed next. */
 };
@@ -431,6 +444,8 @@ void run_report_give_up(struct run *r);
 
 /* ---- hold.c ---------------------------------------------------------------------------------- */
 
+#define RUN_RESPONSE_MS 5000 /* Request timeout; after it, the locks are left to expire. */
+
 /* Return true if the locks are leases.  --at-least needs leases, which outlive this process. */
 bool run_uses_leases(const struct run *r);
 
@@ -473,15 +488,28 @@ void run_abandon_owner(struct run *r);
 /* Release all held locks. */
 void run_release(struct run *r);
 
-/* Release the locks, by closing the session if the cluster supports that.  The caller must not send
- * further commands. */
+/* Release the locks, by closing the session if the cluster supports that.  Only run_confirm_stop()
+ * may follow. */
 void run_release_and_close(struct run *r);
 
 /* After the command exits, release the locks, or leave them to expire at the end of --at-least. */
 void run_hold_end(struct run *r, int exit_code);
 
+/* Tell the cluster that the job has stopped, so that its broken locks can move.  No process of the job
+ * may be left.  Release the other locks first, because a later break would remain unconfirmed. */
+void run_confirm_stop(struct run *r);
+
+/* Do the same for a grant that no job has used, without waiting for the responses. */
+void run_confirm_unused(struct run *r);
+
 /* Stop tracking the leases.  Call this before closing the client. */
 void run_hold_deinit(struct run *r);
+
+/* ---- stand_in.c ------------------------------------------------------------------------------ */
+
+/* The callbacks of struct guard_config.  @arg: the struct run. */
+void run_keep_locks(void *arg);
+void run_free_locks(void *arg, int exit_code);
 
 /* ---- The subcommand -------------------------------------------------------------------------- */
 

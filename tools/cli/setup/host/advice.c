@@ -333,7 +333,7 @@ char *advice_new_key(enum identity_kind kind)
     const char *conf = is_mount ? HOST_MOUNT_CONF : HOST_GATEWAY_CONF;
     /* A configuration with further options stays, because the jobs may rely on them. */
     bool moves_conf =
-        is_mount ? host_mount_config_is_generated() && !host_mount_has_protect() : exists(conf);
+        is_mount ? host_mount_config_is_generated() && !host_mount_is_unprotected() : exists(conf);
     if (kind == IDENTITY_NODE)
         return advice_join_again();
     buf_printf(&out, "stop the programs that use the %s, and move its key%s away:" ADVICE_RUN,

@@ -214,12 +214,15 @@ bool host_data_swap_done(void);
 /* Mount Holdfast on /locks, now and, with systemd, at every boot.  An idle local mount is replaced.
  *
  * @source: comma-separated client addresses of the nodes.
- * @adds_protect: add `protect` to the configuration if it is missing.  A running mount is then
- * mounted again, so it must be idle. */
-int host_mount(const char *source, bool adds_protect);
+ * @opt: --protect and --no-protect, or NULL.  Without either, the mount keeps its options.  If they
+ * change, a running mount is mounted again, so it must be idle. */
+int host_mount(const char *source, const struct cli_setup_options *opt);
 
-/* Return true if the mount's line in /etc/fstab, or else its configuration, has `protect`. */
-bool host_mount_has_protect(void);
+/* Reject --protect together with --no-protect.  Return: an exit code. */
+int host_mount_check_options(const struct cli_setup_options *opt);
+
+/* Return true if the mount's line in /etc/fstab, or else its configuration, has `noprotect`. */
+bool host_mount_is_unprotected(void);
 
 /* Print whether and when the mount stops its jobs in an outage. */
 void host_mount_print_protection(void);

@@ -24,6 +24,7 @@
 #define HEAD           "# The locks on " HOST_MOUNT_POINT ": see holdfast.conf(5).\nsource "
 #define TAIL           "\ntls " HOST_MOUNT_TLS "\n"
 #define PROTECT        "protect"
+#define NOPROTECT      "noprotect"
 
 /* Read the node addresses from the mount's generated configuration.
  *
@@ -38,7 +39,8 @@ static char *read_source(void)
         memcmp(old.data, HEAD, head) == 0) {
         buf_add(&old, "", 1);
         char *begin = (char *)old.data + head, *tail = strchr(begin, '\n');
-        if (tail != NULL && (strcmp(tail, TAIL) == 0 || strcmp(tail, TAIL PROTECT "\n") == 0)) {
+        if (tail != NULL && (strcmp(tail, TAIL) == 0 || strcmp(tail, TAIL PROTECT "\n") == 0 ||
+                             strcmp(tail, TAIL NOPROTECT "\n") == 0)) {
             *tail = '\0';
             source = xstrdup(begin);
         }
@@ -168,48 +170,92 @@ static int adopt_running_mount(bool may_have_new_key)
     return cli_fail(EXIT_OS, "cannot enable holdfast-mount@locks: fix the error above and retry");
 }
 
-static bool config_has_protect(void)
+static bool config_is_unprotected(void)
 {
     AUTO(config_file_deinit) struct config_file config = {0};
     AUTO_FREE char *message = NULL;
+    bool is_unprotected = false;
     (void)config_file_read_mount(HOST_MOUNT_CONF, &config, &message); /* An error gives no lines. */
-    for (unsigned i = 0; i < config.n_lines; i++)
-        if (strcmp(config.lines[i].name, PROTECT) == 0)
-            return true;
-    return false;
+    for (unsigned i = 0; i < config.n_lines; i++) {
+        const char *name = config.lines[i].name;
+        if (strcmp(name, PROTECT) == 0 || strcmp(name, NOPROTECT) == 0)
+            is_unprotected = strcmp(name, NOPROTECT) == 0;
+    }
+    return is_unprotected;
 }
 
-bool host_mount_has_protect(void)
+bool host_mount_is_unprotected(void)
 {
-    return is_in_fstab(NULL) ? is_in_fstab(PROTECT) : config_has_protect();
+    return is_in_fstab(NULL) ? is_in_fstab(NOPROTECT) : config_is_unprotected();
 }
 
 void host_mount_print_protection(void)
 {
-    if (host_mount_has_protect())
-        (void)puts("By default, 'protect' stops a job after about 45 s without the cluster, and\n"
-                   "its locks move after 50 s.  'holdfast run' has its own --ttl (10 s): give it\n"
-                   "--ttl 45s for the same times.");
+    if (host_mount_is_unprotected())
+        (void)puts("With 'noprotect', this host's jobs keep running after their locks have moved.\n"
+                   "Only 'holdfast run' still stops its job.");
     else
-        (void)puts("By default, a partitioned host's jobs keep running; --protect stops them.\n"
-                   "'holdfast run' stops its job on any mount, after its own --ttl (10 s).");
+        (void)puts("By default, a job is stopped after about 45 s without the cluster, and its\n"
+                   "locks move after 50 s.");
 }
 
-/* A running session keeps its TTL, so the mount must stop.  It stops before the file changes,
- * because a retry after a refusal must not conclude from the file that the option is in effect. */
-static int add_protect(void)
+int host_mount_check_options(const struct cli_setup_options *opt)
 {
-    if (is_in_fstab(NULL) || (host_is_mounted() && service_pid(SERVICE_MOUNT) == 0))
-        return cli_fail(EXIT_REFUSED, "cannot apply --protect: " HOST_MOUNT_POINT
-                                      " is not mounted from " HOST_MOUNT_CONF
-                                      ".  Add 'protect' to its options in /etc/fstab or in its "
-                                      "mount command, mount it again, and retry without --protect");
-    if (host_is_mounted())
-        RETURN_IF_FAILED(host_unmount_idle("apply --protect"));
-    return host_complete_config(HOST_MOUNT_CONF, PROTECT "\n");
+    if (opt->protect && opt->no_protect)
+        return cli_fail(EXIT_USAGE, "--protect and --no-protect are mutually exclusive");
+    return EXIT_DONE;
 }
 
-int host_mount(const char *source, bool adds_protect)
+/* Remove the lines that consist of the option `name` from the mount's configuration. */
+static int remove_config_line(const char *name)
+{
+    AUTO(buf_deinit) struct buf old = BUF_INIT;
+    AUTO(buf_deinit) struct buf kept = BUF_INIT;
+    AUTO_FREE char *unwanted = xasprintf("%s\n", name);
+    int rv = text_file_read(HOST_MOUNT_CONF, FILE_BYTES_MAX, &old);
+    buf_add(&old, "", 1);
+    for (const char *line = (const char *)old.data; *line != '\0';) {
+        size_t size = (size_t)(strchrnul(line, '\n') - line);
+        size += line[size] == '\n';
+        if (size < strlen(name) || strncmp(line, unwanted, size) != 0)
+            buf_add(&kept, line, size);
+        line += size;
+    }
+    if (rv == 0)
+        rv = durable_file_replace(HOST_MOUNT_CONF, buf_bytes(&kept), 0644, NULL);
+    if (rv < 0)
+        return cli_fail(EXIT_CANT_WRITE, "cannot update " HOST_MOUNT_CONF ": %s", strerror(-rv));
+    return EXIT_DONE;
+}
+
+/* The mount stops before the file changes, because a retry after a refusal must not conclude from the
+ * file that the change is in effect. */
+static int change_protection(bool protects)
+{
+    const char *option = protects ? "--protect" : "--no-protect";
+    const char *edit = protects ? "Remove 'noprotect' from" : "Add 'noprotect' to";
+    AUTO_FREE char *purpose = xasprintf("apply %s", option);
+    if (is_in_fstab(NULL) || (host_is_mounted() && service_pid(SERVICE_MOUNT) == 0))
+        return cli_fail(EXIT_REFUSED,
+                        "cannot %s: " HOST_MOUNT_POINT " is not mounted from " HOST_MOUNT_CONF
+                        ".  %s its options in /etc/fstab or in its mount command, mount it again, "
+                        "and retry without %s",
+                        purpose, edit, option);
+    if (host_is_mounted())
+        RETURN_IF_FAILED(host_unmount_idle(purpose));
+    RETURN_IF_FAILED(remove_config_line(protects ? NOPROTECT : PROTECT));
+    if (config_is_unprotected() == protects) /* The last of the two options counts. */
+        RETURN_IF_FAILED(
+            host_complete_config(HOST_MOUNT_CONF, protects ? PROTECT "\n" : NOPROTECT "\n"));
+    if (config_is_unprotected() == protects)
+        return cli_fail(EXIT_REFUSED,
+                        "cannot %s: " HOST_MOUNT_CONF
+                        " has both 'protect' and 'noprotect'.  Remove one of them, and retry",
+                        purpose);
+    return EXIT_DONE;
+}
+
+int host_mount(const char *source, const struct cli_setup_options *opt)
 {
     RETURN_IF_FAILED(local_mount_retire());
     if (source != NULL)
@@ -220,8 +266,8 @@ int host_mount(const char *source, bool adds_protect)
         RETURN_IF_FAILED(host_complete_config(HOST_MOUNT_CONF, text));
     }
     RETURN_IF_FAILED(host_make_dir(HOST_MOUNT_POINT, 0755));
-    if (adds_protect && !host_mount_has_protect())
-        RETURN_IF_FAILED(add_protect());
+    if (opt != NULL && (host_mount_is_unprotected() ? opt->protect : opt->no_protect))
+        RETURN_IF_FAILED(change_protection(opt->protect));
     if (source != NULL && runs_under_old_name())
         RETURN_IF_FAILED(host_unmount_idle("give the mount its new name"));
     return host_is_mounted() ? adopt_running_mount(source != NULL) : start_mount();
@@ -288,7 +334,8 @@ void host_mount_remove_config(void)
 
 static void write_source(const char *source)
 {
-    char *text = xasprintf(HEAD "%s" TAIL "%s", source, config_has_protect() ? PROTECT "\n" : "");
+    char *text =
+        xasprintf(HEAD "%s" TAIL "%s", source, config_is_unprotected() ? NOPROTECT "\n" : "");
     int rv = durable_file_replace(HOST_MOUNT_CONF, bytes_str(text), 0644, NULL);
     if (rv < 0)
         (void)cli_fail(EXIT_DONE,

@@ -134,7 +134,7 @@ static int invite(const struct cli *cli,
         json_t *one = NULL;
         RETURN_IF_FAILED(invite_make(opt, node, kinds[i], "", &one));
         if (!cli->json)
-            invite_print(one, opt->protect || host_mount_has_protect());
+            invite_print(one);
         (void)json_array_append_new(ret_list, one);
     }
     return invite_serve();
@@ -146,9 +146,9 @@ int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n
     AUTO(host_node_deinit) struct host_node node = {0};
     (void)words;
     if (n != 1)
-        return cli_fail(
-            EXIT_USAGE,
-            "usage: holdfast cluster create [--name HOST] [--port N] [--for DURATION] [--protect]");
+        return cli_fail(EXIT_USAGE, "usage: holdfast cluster create [--name HOST] [--port N] "
+                                    "[--for DURATION] [--no-protect]");
+    RETURN_IF_FAILED(host_mount_check_options(opt));
     RETURN_IF_FAILED(host_need_root("cluster create"));
     (void)umask(022); /* The services run as other users, and must read the new files. */
     RETURN_IF_FAILED(local_mount_need_idle());
@@ -169,7 +169,7 @@ int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n
     json_auto_t *invitations = json_array();
     RETURN_IF_FAILED(host_start_node(&node));
     /* Other hosts can join even if this mount fails. */
-    int mounted = host_mount(node.clients, opt->protect);
+    int mounted = host_mount(node.clients, opt);
     RETURN_IF_FAILED(cert_enable_renewal(cli));
     if (!cli->json)
         (void)printf("The cluster is running, with this host as node %" PRIu64 ".%s\n", node.id,

@@ -158,21 +158,20 @@ int invite_make(const struct cli_setup_options *opt,
     return EXIT_DONE;
 }
 
-void invite_print(const json_t *invitation, bool protects)
+void invite_print(const json_t *invitation)
 {
     const char *kind = json_string_value(json_object_get(invitation, "kind"));
     const char *token = json_string_value(json_object_get(invitation, "word"));
     json_int_t uses = json_integer_value(json_object_get(invitation, "uses_left"));
     const char *quote = token[0] == '[' ? "'" : ""; /* Shells treat IPv6 brackets as a glob. */
-    const char *option = protects && strcmp(kind, "gateway") != 0 ? "--protect " : "";
     (void)printf("\n"
                  "On %s, run as root (valid for %lld hosts, until %s):\n\n"
-                 "    holdfast cluster join %s%s%s%s\n",
+                 "    holdfast cluster join %s%s%s\n",
                  strcmp(kind, "node") == 0    ? "hosts that will be nodes"
                  : strcmp(kind, "mount") == 0 ? "hosts that only mount the locks"
                                               : "hosts that will run a gateway",
-                 (long long)uses, json_string_value(json_object_get(invitation, "ends")), option,
-                 quote, token, quote);
+                 (long long)uses, json_string_value(json_object_get(invitation, "ends")), quote,
+                 token, quote);
 }
 
 int invite_serve(void)
@@ -265,7 +264,7 @@ int cli_cluster_invite(struct cli *cli, const struct cli_options *options, int n
     int code = invite_make(opt, &node, kind, names, &invitation);
     host_node_deinit(&node);
     if (code == EXIT_DONE && !cli->json)
-        invite_print(invitation, host_mount_has_protect());
+        invite_print(invitation);
     if (code == EXIT_DONE)
         code = invite_serve();
     if (invitation != NULL && cli->json)

@@ -18,10 +18,8 @@ int invite_make(const struct cli_setup_options *opt,
                 const char *https_names,
                 json_t **ret);
 
-/* Print the join command to run on the other hosts.
- *
- * @protects: add --protect, unless the invitation is for a gateway. */
-void invite_print(const json_t *invitation, bool protects);
+/* Print the join command to run on the other hosts. */
+void invite_print(const json_t *invitation);
 
 /* Start the service that accepts joins.  Without systemd, print how to start it manually. */
 int invite_serve(void);

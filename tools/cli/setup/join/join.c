@@ -448,7 +448,7 @@ static int start_new_node(const struct join *j)
     if (host_read_node(&node) < 0)
         return cli_fail(EXIT_REFUSED, HOST_NODE_CONF " is invalid or incomplete");
     RETURN_IF_FAILED(host_start_node(&node));
-    RETURN_IF_FAILED(host_mount(node.clients, j->opt->protect));
+    RETURN_IF_FAILED(host_mount(node.clients, j->opt));
     return j->cli->interrupted ? cli_fail(EXIT_SIGNAL, "interrupted") : EXIT_DONE;
 }
 
@@ -462,7 +462,8 @@ static int return_as_node(const struct join *j)
     }
     (void)host_read_node(&node); /* rejoin_cluster() reports an invalid file. */
     const struct cli_setup_options opt = {.standby = j->opt->standby || node.standby,
-                                          .protect = j->opt->protect};
+                                          .protect = j->opt->protect,
+                                          .no_protect = j->opt->no_protect};
     char *address = join_inviting_node(&j->token);
     int code = rejoin_cluster(j->cli, &opt, address);
     free(address);
@@ -508,12 +509,12 @@ static int join_as_mount(struct join *j, bool has_joined)
         RETURN_IF_FAILED(join_as_client(j, &clients));
     if (j->replaces_identity)
         host_mount_set_nodes(clients);
-    RETURN_IF_FAILED(host_mount(clients, j->opt->protect));
+    RETURN_IF_FAILED(host_mount(clients, j->opt));
     if (j->cli->json)
         host_set_result(json_pack("{s:s}", "mount", HOST_MOUNT_POINT));
     else
         (void)printf("The locks are in " HOST_MOUNT_POINT ".\n");
-    if (!j->cli->json && host_mount_has_protect())
+    if (!j->cli->json)
         host_mount_print_protection();
     return EXIT_DONE;
 }
@@ -666,14 +667,14 @@ static int join_with_token(struct join *j)
 
 int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
-    struct cli_setup_options setup = options->setup;
-    const struct cli_setup_options *opt = &setup;
+    const struct cli_setup_options *opt = &options->setup;
     struct join j = {.cli = cli, .opt = opt};
     host_watch_changes();
     if (n != 2)
         return cli_fail(EXIT_USAGE,
                         "usage: holdfast cluster join TOKEN|FILE|- (create a token with "
                         "'holdfast cluster invite node|mount|gateway' on a node)");
+    RETURN_IF_FAILED(host_mount_check_options(opt));
     if (strchr(words[1], '/') == NULL && strrchr(words[1], ':') != NULL) {
         RETURN_IF_FAILED(rejoin_cluster(cli, opt, words[1]));
         return host_print_result();
@@ -684,10 +685,11 @@ int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, 
         return cli_fail(EXIT_USAGE,
                         "--standby applies only to nodes, but this join token is for a %s",
                         identity_kind_name(j.token.kind));
-    setup.protect |= j.tokens.has_protect;
-    if (j.token.kind == IDENTITY_GATEWAY && opt->protect)
-        return cli_fail(EXIT_USAGE, "--protect applies only to nodes and mounts, but this join "
-                                    "token is for a gateway: omit the option");
+    if (j.token.kind == IDENTITY_GATEWAY && (opt->protect || opt->no_protect))
+        return cli_fail(EXIT_USAGE,
+                        "%s applies only to nodes and mounts, but this join token is for a "
+                        "gateway: omit the option",
+                        opt->protect ? "--protect" : "--no-protect");
     RETURN_IF_FAILED(join_check_host(&j.token, opt->name));
     RETURN_IF_FAILED(join_begin(cli));
     (void)umask(022); /* The services run as other users, and must read the new files. */

@@ -223,10 +223,10 @@ static int start_services(struct cli *cli,
             node->id);
     RETURN_IF_FAILED(host_start_node(node));
     RETURN_IF_FAILED(become_member(cli, node, promotes, &votes));
-    RETURN_IF_FAILED(host_mount(node->clients, opt->protect));
+    RETURN_IF_FAILED(host_mount(node->clients, opt));
     if (!cli->json)
         print_node(node, votes);
-    if (!cli->json && host_mount_has_protect())
+    if (!cli->json)
         host_mount_print_protection();
     if (cli->json)
         host_set_result(json_pack("{s:I, s:b, s:s}", "id", (json_int_t)node->id, "voter",

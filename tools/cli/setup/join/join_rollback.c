@@ -200,7 +200,7 @@ void join_rollback(void)
         (void)rmdir(HOST_MOUNT_POINT);
     if (saved.is_mounted && !host_is_mounted() &&
         (join_is_complete(IDENTITY_MOUNT)
-             ? host_mount(NULL, false)
+             ? host_mount(NULL, NULL)
              : host_run((const char *const[]){"mount", HOST_MOUNT_POINT, NULL})) != 0)
         (void)cli_fail(EXIT_DONE,
                        "warning: cannot restore the mount on " HOST_MOUNT_POINT ": mount it again");

@@ -151,14 +151,12 @@ const char *join_token_find(char *text, struct join_tokens *ret)
 {
     const char *why = BAD_FORMAT, *conflict = NULL;
     ret->n = ret->n_damaged = 0;
-    ret->has_protect = false;
     for (unsigned number = 1; conflict == NULL && text != NULL; number++) {
         char *line = strsep(&text, "\n");
         bool is_comment = line[strspn(line, " \t")] == '#';
         while (conflict == NULL && line != NULL) {
             const char *word = strsep(&line, " \t'\"`=,;");
             struct join_token token;
-            ret->has_protect |= !is_comment && strcmp(word, "--protect") == 0;
             const char *error = join_token_parse(word, &token);
             if (error == NULL) {
                 conflict = add_token(ret, &token);

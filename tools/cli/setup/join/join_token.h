@@ -42,7 +42,6 @@ struct join_tokens {
     unsigned n_damaged;
     struct join_token list[JOIN_TOKENS_MAX];
     unsigned n;
-    bool has_protect; /* The text is a join command with --protect. */
 };
 
 /* Find the join tokens in a text, such as the output of `cluster invite`.  Modifies `text`.

@@ -105,7 +105,7 @@ static int leave_role(struct leaving_role *role)
         code = revoke_own_key(role);
     if (code != EXIT_DONE) {
         if (was_running) /* These print their own errors. */
-            (void)(is_mount ? host_mount(NULL, false) : host_start_gateway());
+            (void)(is_mount ? host_mount(NULL, NULL) : host_start_gateway());
         other_mounts_restart(&others);
         return code;
     }

@@ -281,7 +281,7 @@ static int start_services(struct backup_restore *r)
     cli->tls_dir = NULL;
     if (access(HOST_MOUNT_CONF, F_OK) == 0) {
         host_mount_add_node(node->client);
-        RETURN_IF_FAILED(host_mount(NULL, false));
+        RETURN_IF_FAILED(host_mount(NULL, NULL));
     }
     if (access(HOST_GATEWAY_TLS, F_OK) == 0 && host_has_program("holdfast-gateway") &&
         getpwnam(HOST_GATEWAY_USER) != NULL)
