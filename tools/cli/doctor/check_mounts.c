@@ -153,6 +153,10 @@ static void check_jobs(struct doctor *d, const struct listed_mount *m, const cha
         doctor_checked(d, text);
     if (warning != NULL)
         doctor_report(d, "mount-session", warning, xstrdup(MOUNT_JOBS_REMEDY));
+    const char *remedy = NULL;
+    char *refusal = mount_jobs_refusal(&jobs, m->dir, &remedy);
+    if (refusal != NULL)
+        doctor_report(d, "mount-refuses", refusal, xstrdup(remedy));
 }
 
 /* Check an active mount.  Return: true if it responds and is connected. */

@@ -165,6 +165,10 @@ static void print_mount(const struct cli *cli)
         print_wrapped("%s", jobs);
     if (warning != NULL)
         print_wrapped("%s: " MOUNT_JOBS_REMEDY, warning);
+    const char *remedy = NULL;
+    AUTO_FREE char *refusal = mount_jobs_refusal(&m.jobs, cli->found, &remedy);
+    if (refusal != NULL)
+        print_wrapped("%s: %s", refusal, remedy);
     free(jobs);
     free(warning);
 }
