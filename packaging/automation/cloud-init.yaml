@@ -5,8 +5,6 @@
 #
 #     holdfast cluster invite mount --for 30d --uses 10000
 #
-# To stop the jobs of a partitioned instance, add --protect to the join command.
-#
 # Every process that can read the instance's user data can use the tokens. Prefer a secret store if you have one.
 write_files:
   - path: /run/holdfast-tokens

@@ -14,8 +14,8 @@
 # A new user's NAME:PASSWORD is saved on the control host as NAME.login, in holdfast_login_dir. The default is the
 # directory holdfast-logins next to the inventory.
 #
-# With the variable holdfast_protect=true, a host stops its jobs before their locks move (`--protect` in holdfast(1)).
-# A host that has already joined must not be using /locks when it gets the option. Unsetting the variable removes nothing.
+# Every host stops its jobs before their locks move. holdfast_no_protect=true turns that off (`--no-protect` in holdfast(1)),
+# and holdfast_protect=true turns it on again. Either change needs an idle /locks. Without both, a host keeps its setting.
 #
 # holdfast_policy names a policy file on the control host, which is installed on every node (holdfast-policy(5)).
 #
@@ -99,6 +99,7 @@
         - name: Run holdfast cluster create
           ansible.builtin.command: >-  # Its own tokens are not needed.
             holdfast cluster create --for 1s --json {{ '--protect' if holdfast_protect | default(false) | bool else '' }}
+            {{ '--no-protect' if holdfast_no_protect | default(false) | bool else '' }}
           register: created
           changed_when: created.rc == 0 and (created.stdout | from_json).changed
           no_log: true
@@ -118,12 +119,15 @@
     # The output has the state, the session of the host's mount, its name and its addresses, one on each line.
     - name: Check whether the host has to join
       vars: &protect
-        protect_option: "{{ '--protect' if identity == 'mount' and holdfast_protect | default(false) | bool else '' }}"
+        protect_option: >-
+          {{ '--protect' if identity == 'mount' and holdfast_protect | default(false) | bool else '' }}
+          {{ '--no-protect' if identity == 'mount' and holdfast_no_protect | default(false) | bool else '' }}
       ansible.builtin.shell: |
-        lacks_protect() {
-            [ -n "{{ protect_option }}" ] &&
-                ! grep -Eqs '^([^#]*,)?\s*protect\s*($|[,#])' /etc/holdfast/mounts/locks.conf &&
-                ! findmnt --fstab --options protect /locks >/dev/null
+        needs_change() {
+            wanted=--no-protect
+            if grep -Eqs '^([^#]*,)?\s*noprotect\s*($|[,#])' /etc/holdfast/mounts/locks.conf ||
+                findmnt --fstab --options +noprotect /locks >/dev/null; then wanted=--protect; fi
+            case " {{ protect_option }} " in *" $wanted "*) true ;; *) false ;; esac
         }
         if [ ! -e /etc/holdfast/tls-{{ identity }}/tls.key ]; then echo new
         elif [ ! -e /etc/holdfast/{{ directory }}/renewal.json ]; then echo incomplete
@@ -131,7 +135,7 @@
             case $(holdfast doctor --json) in
             *'has the identity {{ identity }}/'*) echo new ;;
             *'"not-enabled"'*) echo incomplete ;;
-            *) if lacks_protect; then echo incomplete; else echo joined; fi ;;
+            *) if needs_change; then echo incomplete; else echo joined; fi ;;
             esac
         fi
         timeout 5 grep -s ' own=yes ' /locks/.holdfast/sessions | cut -d ' ' -f 1 | grep . || echo session=none
@@ -152,7 +156,7 @@
               name=$1/$3 own=$2 host=$3
               shift 2
               holdfast cert list | awk -v n="$name" '$1 == n && !/revoked/ { found = 1 } END { exit !found }' || exit 0
-              for _ in $(seq 60); do
+              for _ in $(seq 90); do
                   sessions=$(cat /locks/.holdfast/sessions)
                   echo "$sessions" | grep -F " host=$host " | grep -qv -e lapsed=yes -e "^$own " || { is_gone=1; break; }
                   sleep 1

@@ -25,7 +25,7 @@ spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
-      hostPID: true # So that the mount knows who takes a lock, and when that process ends.
+      hostPID: true # The mount refuses a lock to a process that it cannot see, and thus could not stop.
       containers:
       - name: mount
         image: holdfast

@@ -76,7 +76,7 @@ variable "endpoints" {
 }
 
 variable "protect" {
-  description = "Add the mount option protect to the fstab output, so that a partitioned host stops its jobs before their locks move."
+  description = "Add the mount option protect to the fstab output.  Only mounts of version 1 need it, because later ones protect by default."
   type        = bool
   default     = false
 }

@@ -99,7 +99,7 @@ variable "trace_ratio" {
 }
 
 variable "protect" {
-  description = "Add the mount option protect.  A job then survives a longer outage, and a failed host's locks move later: see docs/caveats.md#outage-times.  A running mount keeps its timing until its host reboots or its pod is deleted."
+  description = "Add the mount option protect.  Only mounts of version 1 need it, because later ones protect by default."
   type        = bool
   default     = false
 }

@@ -145,7 +145,7 @@ run "with_an_app_registration_that_is_there" {
   }
 }
 
-run "mounts_keep_their_timing_by_default" {
+run "mounts_keep_their_options_by_default" {
   assert {
     condition     = !strcontains(output.kustomization, "protect")
     error_message = "The mounts have the option protect."
