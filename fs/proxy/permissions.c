@@ -160,6 +160,12 @@ void proxy_lookups_for_query(const Hf__Query *query, struct proxy_lookups *ret)
         add_lookup(ret, (struct proxy_lookup){.path = path});
 }
 
+/* Return true if the lock table itself restricts the command to the user's session or uid. */
+static bool needs_no_lookup(const Hf__Command *c)
+{
+    return c->op == LOCK_OP_CANCEL || c->op == LOCK_OP_CONFIRM_STOP;
+}
+
 void proxy_lookups_for_command(const struct access_user *u,
                                const Hf__Command *c,
                                struct proxy_lookups *ret)
@@ -173,7 +179,7 @@ void proxy_lookups_for_command(const struct access_user *u,
             add_lookup(ret, (struct proxy_lookup){.path = path});
         }
         /* With LOCK_F_OWNER, the lock table itself checks that the hold has the user's owner. */
-        if (c->op == LOCK_OP_CANCEL || (own && (c->flags & LOCK_F_OWNER) != 0))
+        if (needs_no_lookup(c) || (own && (c->flags & LOCK_F_OWNER) != 0))
             continue;
         if (c->token != 0 && c->op != LOCK_OP_ACQUIRE)
             add_lookup(ret, (struct proxy_lookup){PROXY_LOOKUP_HOLD, path, {0}, c->token});
@@ -384,6 +390,7 @@ bool proxy_allows_command(const Hf__Command *c, const char **ret_why)
     case LOCK_OP_RELEASE:
     case LOCK_OP_CONVERT:
     case LOCK_OP_NOTE:
+    case LOCK_OP_CONFIRM_STOP:
         return known && c->n_paths == 1;
     default:
         return false;
@@ -396,7 +403,7 @@ enum proxy_verdict proxy_authorize_command(const struct access_user *u,
                                            const char **ret_why)
 {
     enum proxy_verdict verdict = check_facts(facts, ret_why);
-    if (verdict != PROXY_ALLOW || c->op == LOCK_OP_CANCEL)
+    if (verdict != PROXY_ALLOW || needs_no_lookup(c))
         return verdict;
     bool yes = c->op == LOCK_OP_ACQUIRE ? authorize_acquire(u, facts, c, ret_why)
                                         : authorize_hold(facts, c, ret_why);

@@ -9,6 +9,7 @@
  * | open, keep alive, close a session | the session belongs to the user                          |
  * | acquire                           | the user could create the file, or lock the existing one |
  * | renew, release, convert, note     | the hold belongs to the user                             |
+ * | confirm a stop                    | the broken hold belonged to the user                     |
  * | anything else                     | never                                                    |
  *
  * Reaching a path needs search permission on every ancestor. Creating a file needs write permission
