@@ -3,6 +3,7 @@
  *     main.c          option parsing and dispatch
  *     help.c          `holdfast help`; packaging/man/commands.py turns its JSON output into part of
  *                     the man page
+ *     exit_statuses.c the exit statuses of each command
  *     suggest.c       "did you mean" suggestions
  *     completion.c    shell completion scripts
  *
