@@ -146,6 +146,7 @@ static void on_event(void *arg, const Hf__Event *e)
         return;
     if (e->code == LOCK_BROKEN && e->path.len > 0 && h->broken_path == NULL && r->child.pid != 0)
         h->broken_path = xasprintf("%.*s", (int)e->path.len, (const char *)e->path.data);
+    r->may_be_broken |= e->code == LOCK_BROKEN;
     r->was_taken |= e->code == LOCK_BROKEN || (e->code == LOCK_RELEASED && !r->is_releasing);
     if (r->grant.n > 1)
         buf_printf(&why, "token %llu ", (unsigned long long)e->token);
@@ -448,7 +449,7 @@ static int end_job(struct run *r, int code, bool ran)
         run_hold_end(r, code);
     else
         run_release_and_close(r);
-    if (r->was_taken || r->may_be_broken) /* A break has arrived since the check. */
+    if (r->may_be_broken) /* A break has arrived since the check. */
         run_confirm_stop(r);
     return code;
 }

@@ -379,7 +379,7 @@ struct run {
     bool is_cut_off;         /* A query has timed out. */
     bool is_releasing;       /* The check is a release, whose own event is not a loss. */
     bool was_taken;          /* Another client has broken or released a lock. */
-    bool may_be_broken;      /* The cluster has rejected a command for one of the locks. */
+    bool may_be_broken;      /* An event, or a rejected command, suggests a break. */
     bool has_closed_session; /* Further commands need a new client. */
     uint64_t kept_boot_ns;   /* The locks cannot expire before this time. */
     uint64_t least_boot_ns;  /* End of the minimum hold time (--at-least). */
