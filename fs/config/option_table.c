@@ -1,6 +1,7 @@
 /* Defines and parses the mount options, which are the same for -o and for configuration files. */
 #include "fs/config/options_internal.h"
 
+#include "raftstore/base/duration.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/client/client.h"
 #include "raftstore/options/option_table.h"
@@ -97,10 +98,7 @@ static int set_rate(void *arg, const char *value)
 static int set_release(void *arg, const char *value)
 {
     const struct assignment *a = arg;
-    a->options->release_async = strcmp(value, "async") == 0;
-    if (a->options->release_async || strcmp(value, "sync") == 0)
-        return 0;
-    return options_refuse(a->ret_message, "release= must be sync or async");
+    return strcmp(value, "sync") == 0 ? 0 : options_refuse(a->ret_message, "release= must be sync");
 }
 
 static int set_log_level(void *arg, const char *value)
@@ -115,16 +113,16 @@ static int set_lost(void *arg, const char *value)
 {
     const struct assignment *a = arg;
     const char *bare = strncmp(value, "SIG", 3) == 0 ? value + 3 : value;
-    a->options->lost_freeze = strcmp(value, "freeze") == 0;
     a->options->lost_signal = 0;
     for (int i = 1; i < NSIG; i++) {
         const char *known = sigabbrev_np(i);
         if (known != NULL && strcmp(known, bare) == 0)
             a->options->lost_signal = i;
     }
-    if (a->options->lost_freeze || a->options->lost_signal != 0)
+    if (a->options->lost_signal != 0)
         return 0;
-    return options_refuse(a->ret_message, "lost= requires a signal name such as TERM, or freeze");
+    return options_refuse(
+        a->ret_message, "lost= requires a signal name such as TERM; to stop no job, use noprotect");
 }
 
 static int set_lost_scope(void *arg, const char *value)
@@ -140,16 +138,7 @@ static int set_protect(void *arg, const char *value)
 {
     const struct assignment *a = arg;
     (void)value;
-    a->options->is_unprotected = false;
-    return 0;
-}
-
-static int set_noprotect(void *arg, const char *value)
-{
-    const struct assignment *a = arg;
-    (void)value;
-    a->options->protect = false;
-    a->options->is_unprotected = true;
+    a->options->is_unprotected = strcmp(a->name, "noprotect") == 0;
     return 0;
 }
 
@@ -162,11 +151,11 @@ static const struct option_row rows[] = {
     {"files", NULL, "treat all names as lock files; implies autorenew", .set = set_files},
     {"persist", NULL, "keep every name until it is removed; implies files", OPTION_FLAG,
      FIELD(persist), .set = set_files},
-    {"ttl", "TIME", "set the time to live of leases (30s)", OPTION_DURATION, FIELD(ttl_ms),
-     LOCK_TTL_MS_MIN, LOCK_TTL_MS_MAX},
+    {"ttl", "TIME", "set the time to live of leases (30s; renewed: 60s)", OPTION_DURATION,
+     FIELD(ttl_ms), LOCK_TTL_MS_MIN, LOCK_TTL_MS_MAX},
     {"autorenew", NULL, "renew each lease as long as its holder lives", OPTION_FLAG, FIELD(keep)},
-    {"session_ttl", "TIME", "set the session timeout (10s)", OPTION_DURATION, FIELD(session_ttl_ms),
-     100, LOCK_TTL_MS_MAX},
+    {"session_ttl", "TIME", "set the session timeout (45s; noprotect: 10s)", OPTION_DURATION,
+     FIELD(session_ttl_ms), 100, LOCK_TTL_MS_MAX},
     {"timeout", "TIME", "set the timeout of requests to the cluster (10s)", OPTION_DURATION,
      FIELD(timeout_ms), 1, 86400000},
     {"data", "DIR", "store the data of SOURCE local in DIR", OPTION_COPY, FIELD(data)},
@@ -180,19 +169,16 @@ static const struct option_row rows[] = {
      FIELD(allow_other)},
     {"noallow_other", NULL, "deny access by other users (unless root mounts)",
      .set = set_noallow_other},
-    {"unseen", "uid|token", "authorize invisible processes by uid or token (uid)",
+    {"unseen", "uid|token", "noprotect: how to authorize unseen processes (uid)",
      .set = set_unseen},
     {"rate", "RATE", "limit lock requests per user, such as 600/m:50", .set = set_rate},
-    {"release", "sync|async", "make rm wait for a durable release, or not (sync)",
-     .set = set_release},
-    {"protect", NULL, "stop a job before its lock moves (the default)", OPTION_FLAG, FIELD(protect),
-     .set = set_protect},
-    {"noprotect", NULL, "let a job continue after it has lost its lock", .set = set_noprotect},
-    {"lost", "SIGNAL", "signal a process that loses a lock; or 'freeze'", .set = set_lost},
-    {"lost_scope", "all|renewed", "limit lost= to locks that the mount renews (all)",
+    {"protect", NULL, "stop a job before its lock moves (the default)", .set = set_protect},
+    {"noprotect", NULL, "let a job continue after it has lost its lock", .set = set_protect},
+    {"lost", "SIGNAL", "send this signal to a job that loses a lock (TERM)", .set = set_lost},
+    {"lost_scope", "all|renewed", "choose the locks to protect (renewed; lost=: all)",
      .set = set_lost_scope},
-    {"grace", "TIME", "send KILL this long after lost= (0: no KILL)", OPTION_DURATION,
-     FIELD(grace_ms), 0, CLIENT_GRACE_MS_MAX},
+    {"grace", "TIME", "send KILL this long after that signal (5s)", OPTION_DURATION,
+     FIELD(grace_ms), 1, CLIENT_GRACE_MS_MAX},
     {"dirwatch", NULL, "report other mounts' changes to directory watches", OPTION_FLAG,
      FIELD(dirwatch)},
     {"nowaitdirs", NULL, "treat .wait=... as an ordinary name", OPTION_FLAG, FIELD(no_wait_dirs)},
@@ -224,6 +210,7 @@ static const struct option_row rows[] = {
     {"diratime, nodiratime, strictatime, norelatime, lazytime, nolazytime", NULL, "no effect"},
     {"iversion, noiversion, mand, nomand, silent, loud, nosymfollow", NULL, "no effect"},
     {"defaults, default_permissions", NULL, "no effect"},
+    {"release", "sync", "no effect; rm always waits for a durable release", .set = set_release},
     {"helper", "TYPE", "no effect; mount(8) may pass it on"},
     {"uhelper", "TYPE", "no effect; mount(8) may pass it on"},
     {"user", "NAME", "no effect; mount(8) may pass it on"},
@@ -299,13 +286,20 @@ static int refuse_value(const struct option_row *row, const char *value, char **
     return options_refuse(ret_message, "%s= requires a value", row->name);
 }
 
+static bool overrides(const char *name, const char *earlier)
+{
+    static const char pair[] = "protect, noprotect";
+    return strcmp(name, earlier) == 0 ||
+           (options_has_name(pair, name) && options_has_name(pair, earlier));
+}
+
 /* Append an option to o->settings, and drop the earlier occurrence that it overrides. */
 static void
 record_setting(struct options *o, const struct option_row *row, const char *name, const char *value)
 {
     unsigned n = 0;
     for (unsigned i = 0; i < o->n_settings; i++) {
-        if (strcmp(o->settings[i].name, name) != 0) {
+        if (!overrides(name, o->settings[i].name)) {
             o->settings[n++] = o->settings[i];
         } else {
             free(o->settings[i].name);
@@ -318,17 +312,53 @@ record_setting(struct options *o, const struct option_row *row, const char *name
     o->n_settings = n + 1;
 }
 
+/* An option of version 1.0.0 that no longer exists.  It is not treated as unknown, because -s would
+ * then ignore it. */
+struct removed_option {
+    const char *name, *value;
+    const char *new_name, *new_value; /* What an inherited mount uses instead. */
+    const char *message;
+};
+
+static const struct removed_option removed_options[] = {
+    {"keep", NULL, "autorenew", NULL, "the option 'keep' was removed; use 'autorenew'"},
+    {"release", "async", "release", "sync",
+     "release=async was removed, because rm returned before the lock was released; remove the "
+     "option, or use release=sync"},
+    {"lost", "freeze", "lost", "TERM",
+     "lost=freeze was removed, because a frozen job could resume without its lock; remove the "
+     "option, or use lost=TERM"},
+    {"grace", "0", "grace", OPTIONS_GRACE,
+     "grace=0 was removed, because a job could outlive its lock; use a time such as grace=5s, or "
+     "noprotect to stop no job"},
+};
+
+static const struct removed_option *find_removed(const char *name, const char *value)
+{
+    uint64_t ms;
+    if (value != NULL && duration_parse(bytes_str(value), true, &ms) == 0 && ms == 0)
+        value = "0";
+    for (size_t i = 0; i < sizeof removed_options / sizeof removed_options[0]; i++) {
+        const struct removed_option *r = &removed_options[i];
+        if (strcmp(r->name, name) == 0 &&
+            (value == NULL || r->value == NULL ? value == r->value : strcmp(r->value, value) == 0))
+            return r;
+    }
+    return NULL;
+}
+
 int options_set(struct options *o, const char *name, const char *value, char **ret_message)
 {
-    if (strcmp(name, "keep") == 0 && value == NULL) {
-        /* Not an unknown option, because -s would ignore it and the leases would then expire. */
-        if (!o->is_inherited)
-            return options_refuse(ret_message, "the option 'keep' was removed; use 'autorenew'");
-        LOG_WARN(
-            "the option 'keep' was removed; replace it with 'autorenew' before the next mount, "
-            "which would fail",
-            "%s", "");
-        name = "autorenew";
+    const struct removed_option *removed = find_removed(name, value);
+    if (removed != NULL && !o->is_inherited)
+        return options_refuse(ret_message, "%s", removed->message);
+    if (removed != NULL) {
+        name = removed->new_name;
+        value = removed->new_value;
+        LOG_WARN("using the replacement of a removed option; change the option before the next "
+                 "mount, which would fail",
+                 "using=%s%s%s why=\"%s\"", name, value != NULL ? "=" : "",
+                 value != NULL ? value : "", removed->message);
     }
     const struct option_row *row = find_row(name, value != NULL);
     if (row == NULL)

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* The session TTL with `noprotect`.  Every mount sends its keepalives as often as this requires. */
 #define SESSION_TTL_MS 10000u
 /* A lease is renewed after a third of its TTL, so at least 40 s remain when an outage begins. */
 #define PROTECT_TTL_MS 60000u
@@ -211,6 +212,15 @@ static bool is_missing(const char *argument)
     return argument == NULL || argument[0] == '\0';
 }
 
+static bool is_set(const struct options *o, const char *name)
+{
+    for (unsigned i = 0; i < o->n_settings; i++) {
+        if (strcmp(o->settings[i].name, name) == 0)
+            return true;
+    }
+    return false;
+}
+
 /* Check for missing arguments and for options that conflict with or require each other. */
 static int options_check(struct options *o, const struct config_file *config, char **ret_message)
 {
@@ -239,11 +249,10 @@ static int options_check(struct options *o, const struct config_file *config, ch
                            "cluster, set --history-age and --history-mib on its nodes");
     if (o->otlp == NULL && (o->otlp_headers != NULL || o->trace_ratio > 0) && !otel_wants_spans())
         r = options_refuse(ret_message, "otlp_headers= and trace_ratio= require otlp=");
-    if (o->grace_ms != 0 && o->lost_signal == 0 && !o->lost_freeze)
-        r = options_refuse(ret_message, "grace= requires lost=: add lost=TERM, or remove grace=");
-    if (o->lost_only_renewed && o->lost_signal == 0 && !o->lost_freeze)
+    if (o->is_unprotected && (is_set(o, "lost") || is_set(o, "lost_scope") || is_set(o, "grace")))
         r = options_refuse(ret_message,
-                           "lost_scope= requires lost=: add lost=TERM, or remove lost_scope=");
+                           "noprotect stops no job, so it contradicts lost=, lost_scope= and "
+                           "grace=; remove either noprotect or those options");
     if (o->is_local && o->tls != NULL)
         r = options_refuse(ret_message, "tls= cannot be used with SOURCE local");
     return r;
@@ -291,15 +300,6 @@ static void take_words(struct options *o, const struct arguments *a)
     }
 }
 
-static bool is_set(const struct options *o, const char *name)
-{
-    for (unsigned i = 0; i < o->n_settings; i++) {
-        if (strcmp(o->settings[i].name, name) == 0)
-            return true;
-    }
-    return false;
-}
-
 static int set_default(struct options *o, const char *name, const char *value, char **ret_message)
 {
     return is_set(o, name) ? 0 : options_set(o, name, value, ret_message);
@@ -309,11 +309,11 @@ static int set_default(struct options *o, const char *name, const char *value, c
  * become settings, so that --check prints them. */
 static int apply_protect(struct options *o, char **ret_message)
 {
-    int r = 0;
-    if (o->protect || !is_set(o, "lost")) /* Alone, `lost=` applies to all locks. */
-        r |= set_default(o, "lost_scope", "renewed", ret_message);
+    bool is_named = is_set(o, "protect"), has_signal = is_set(o, "lost");
+    o->protects_by_default = !is_named && !has_signal;
+    int r = set_default(o, "lost_scope", has_signal && !is_named ? "all" : "renewed", ret_message);
     r |= set_default(o, "lost", "TERM", ret_message);
-    r |= set_default(o, "grace", "5s", ret_message);
+    r |= set_default(o, "grace", OPTIONS_GRACE, ret_message);
     r |= set_default(o, "session_ttl", "45s", ret_message);
     if (o->keep)
         r |= set_default(o, "ttl", PROTECT_TTL, ret_message);
@@ -332,11 +332,10 @@ static int parse(int argc,
                  struct options *ret,
                  char **ret_message)
 {
-    bool is_lasting = by_mount || config != NULL;
     struct options o = {
         .is_inherited = is_inherited,
-        .background = is_lasting,
-        .guard = is_lasting ? GUARD_LASTING : GUARD_NONE,
+        .background = by_mount || config != NULL,
+        .guard = GUARD_LASTING,
         .make_dir = config != NULL,
         .allow_other = is_root,
         .unseen_by_uid = true,

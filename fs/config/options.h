@@ -56,9 +56,8 @@ struct options {
     /* `persist`: a created file stays until it is removed, even after its creator exits. Implies
      * `files`. */
     bool persist;
-    bool release_async; /* unlink(2) returns without waiting for the release to commit. */
-    bool take_over;     /* Take over a running mount at `dir`, and allow later takeovers. */
-    bool is_inherited;  /* See options_parse_inherited(). */
+    bool take_over;    /* Take over a running mount at `dir`, and allow later takeovers. */
+    bool is_inherited; /* See options_parse_inherited(). */
     /* `autorenew`: renew each lease while the process that created it, or an ancestor that
      * inherited the lease, is running. */
     bool keep;
@@ -71,16 +70,18 @@ struct options {
     uint64_t kept_ttl_ms;
     uint64_t session_ttl_ms;
     uint64_t session_pace_ms; /* See client_config.session_pace_ms. */
-    bool protect;             /* The option `protect` is given. */
     bool is_unprotected;      /* `noprotect`: the mount stops no job. */
-    uint64_t timeout_ms;      /* Timeout of a request to the cluster. */
-    uint64_t dircache_ms;     /* How long the kernel may cache a directory's attributes. */
-    int lost_signal;          /* Signal for a process that loses a lock; 0: none. */
+    /* The mount stops jobs although neither `protect` nor `lost=` is given.  With these options,
+     * version 1.0.0 stopped none, and its session has no grace period. */
+    bool protects_by_default;
+    uint64_t timeout_ms;  /* Timeout of a request to the cluster. */
+    uint64_t dircache_ms; /* How long the kernel may cache a directory's attributes. */
+    int lost_signal;      /* Signal for a process that loses a lock; 0: none. */
     /* `lost=freeze`: send SIGSTOP to a process that loses a lock, and SIGCONT if the mount's
      * session with the cluster resumes. */
     bool lost_freeze;
     bool lost_only_renewed; /* `lost_scope=renewed`. */
-    uint64_t grace_ms;      /* Delay from the loss of a lock to SIGKILL; 0: no SIGKILL. */
+    uint64_t grace_ms;      /* Delay from the loss of a lock to SIGKILL; 0 with `noprotect`. */
     uint64_t history_age_ms, history_mib; /* Limits of the history for SOURCE `local`. */
     char *data;          /* Data directory for SOURCE `local`; NULL: the default. */
     char *host;          /* Host name that the mount reports; NULL: this machine's name. */
@@ -106,8 +107,8 @@ char *options_config(int argc, char **argv);
 /* Parse the options.  The command line overrides the configuration file.
  *
  * @is_root: the default of allow_other.
- * @by_mount: the caller is mount(8).  This changes the meaning of -f and the defaults of
- * `background` and `guard`.
+ * @by_mount: the caller is mount(8).  This changes the meaning of -f and the default of
+ * `background`.
  * @config: the configuration file, or NULL.  A file selects the same defaults as mount(8).
  * @ret_message: the errors, one per line; malloc()ed.
  * Return: 0, after which the caller must call options_deinit(); or -EINVAL.  With --check the
@@ -121,9 +122,9 @@ int options_parse(int argc,
                   char **ret_message);
 
 /* Like options_parse(), for a running mount that this program inherits in a live upgrade or a
- * restart.  Version 1.0.0 may have started it with `keep`, the former name of `autorenew`.  That
- * name only causes a warning here, because an error after a restart would end the mount and its
- * locks. */
+ * restart.  Version 1.0.0 may have started it with an option that was removed, such as `keep` or
+ * `lost=freeze`.  Its replacement applies here, with a warning, because an error after a restart
+ * would end the mount and its locks. */
 int options_parse_inherited(int argc,
                             char **argv,
                             bool is_root,

@@ -8,6 +8,8 @@
 
 #include "fs/config/options.h"
 
+#define OPTIONS_GRACE "5s" /* The default of `grace=`. */
+
 /* Append an error line to *ret_message, which is initially NULL.  Return: -EINVAL. */
 int options_refuse(char **ret_message, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
