@@ -2,6 +2,7 @@
  * given, and starts the supervisor. */
 #include "fs/config/mount_helper.h"
 #include "fs/config/options.h"
+#include "fs/core/mount_state.h"
 #include "fs/daemon/check_config.h"
 #include "fs/daemon/daemon.h"
 #include "fs/daemon/source_check.h"
@@ -14,6 +15,7 @@
 #include "raftstore/base/memory.h"
 #include "raftstore/base/notify.h"
 #include "raftstore/base/stdio_fds.h"
+#include "raftstore/base/suspend.h"
 #include "raftstore/base/version.h"
 #include "raftstore/options/option_check.h"
 
@@ -348,6 +350,20 @@ static bool has_previous_config(const struct program *p)
     return p->live_upgrade.fuse_fd >= 0 && p->live_upgrade.config_fd >= 0;
 }
 
+/* The store of SOURCE `local` is suspended with its host, so a suspend must not count against a lock.
+ * An inherited mount keeps the clock of its saved deadlines. */
+static void choose_clock(const struct program *p)
+{
+    struct records *records = NULL;
+    uint64_t offset_ns = 0;
+    if (p->options.is_local && p->live_upgrade.records_fd >= 0 &&
+        live_upgrade_copy_records(p->live_upgrade.records_fd, &records) == 0) {
+        offset_ns = mount_state_clock_offset_ns(records);
+        records_close(records);
+    }
+    suspend_set_offset(p->options.is_local && offset_ns == 0 ? suspend_offset_now_ns() : offset_ns);
+}
+
 static int run_command(struct program *p, bool is_root)
 {
     if (p->options.help) {
@@ -364,6 +380,7 @@ static int run_command(struct program *p, bool is_root)
     int status = find_paths(p, is_root);
     if (status != 0)
         return status;
+    choose_clock(p);
     if (p->live_upgrade.is_check)
         return run_check(p);
     if (has_previous_config(p) && (status = validate(p)) != 0)
@@ -383,6 +400,7 @@ static int run_command(struct program *p, bool is_root)
     if (p->options.take_over) {
         source_check_await(&config);
         mount_takeover_take(p->dir, &p->live_upgrade);
+        choose_clock(p);
     }
     return p->options.foreground ? run_in_foreground(p) : run_in_background(p);
 }

@@ -45,6 +45,9 @@ void mount_state_deinit(struct fs *fs);
  * Return: 0, or -EBADMSG if the record is missing, duplicated or corrupt. */
 int mount_state_restore(struct fs *fs);
 
+/* Return the offset of the clock that the saved times use (raftstore/base/suspend.h), or 0. */
+uint64_t mount_state_clock_offset_ns(const struct records *records);
+
 /* Raise the saved upper bound of each ID counter that has reached its bound, so that a restarted
  * daemon never reuses an ID. Call before saved_write(). */
 void mount_state_check(struct fs *fs);

@@ -1,5 +1,7 @@
 #include "raftstore/base/clock.h"
 
+#include "raftstore/base/suspend.h"
+
 #include <time.h>
 
 static uint64_t read_ns(clockid_t id)
@@ -18,7 +20,8 @@ static uint64_t system_mono_ns(const struct clock *c)
 static uint64_t system_boot_ns(const struct clock *c)
 {
     (void)c;
-    return read_ns(CLOCK_BOOTTIME);
+    uint64_t offset_ns = suspend_offset_ns();
+    return offset_ns != 0 ? read_ns(CLOCK_MONOTONIC) + offset_ns : read_ns(CLOCK_BOOTTIME);
 }
 
 static uint64_t system_wall_ns(const struct clock *c)

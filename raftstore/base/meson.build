@@ -20,6 +20,7 @@ base_lib = static_library(
     'buf.c',
     'ca_bundle.c',
     'clock.c',
+    'suspend.c',
     'digits.c',
     'durable_file.c',
     'duration.c',

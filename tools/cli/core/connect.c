@@ -3,6 +3,7 @@
 #include "tools/cli/core/paths.h"
 #include "tools/cli/core/wait.h"
 
+#include "raftstore/base/suspend.h"
 #include "raftstore/base/version.h"
 
 #include <errno.h>
@@ -16,6 +17,7 @@
 #define XATTR_CLUSTER    "user.holdfast.cluster"
 #define XATTR_VERSION    "user.holdfast.mount"
 #define XATTR_PATH       "user.holdfast.path"
+#define XATTR_LOCAL      "user.holdfast.local"
 #define XATTR_SOCKET     "user.holdfast.socket"
 #define XATTR_SOCKET_KEY "user.holdfast.socket_key"
 #define PROXY_MS         4000 /* Connect timeout via a mount, which may try several nodes. */
@@ -64,8 +66,17 @@ static void forget_socket(struct cli *cli)
     cli->socket = cli->socket_key = cli->mount_version = NULL;
 }
 
+/* The store of a `local` mount is suspended with this process, so a suspend expires no lock. */
+static void choose_clock(const struct cli *cli, const char *directory)
+{
+    bool may_be_local = bytes_has_prefix(bytes_str(cli->cluster), "unix:");
+    AUTO_FREE char *local = may_be_local ? read_xattr(directory, XATTR_LOCAL) : NULL;
+    suspend_set_offset(local != NULL ? suspend_offset_now_ns() : 0);
+}
+
 void cli_use_mount(struct cli *cli, const char *directory)
 {
+    choose_clock(cli, directory);
     forget_socket(cli);
     if (cli->tls_dir != NULL)
         return;

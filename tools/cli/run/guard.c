@@ -1,5 +1,6 @@
 #include "tools/cli/run/guard.h"
 
+#include "raftstore/base/suspend.h"
 #include "raftstore/client/deadline.h"
 #include "tools/cli/run/run.h"
 
@@ -211,8 +212,10 @@ static void wait_for_event(struct guard *g, int signal_fd, int timer_fd)
     struct pollfd fds[] = {{.fd = g->is_orphaned ? -1 : g->config->link_fd, .events = POLLIN},
                            {.fd = signal_fd, .events = POLLIN},
                            {.fd = timer_fd, .events = POLLIN}};
-    struct itimerspec at = {
-        .it_value = {(time_t)(g->wake_ns / NS_PER_S), (long)(g->wake_ns % NS_PER_S)}};
+    /* The clock may lag behind CLOCK_BOOTTIME (raftstore/base/suspend.h). */
+    uint64_t offset_ns = suspend_offset_ns();
+    uint64_t wake_ns = g->wake_ns + (offset_ns != 0 ? suspend_offset_now_ns() - offset_ns : 0);
+    struct itimerspec at = {.it_value = {(time_t)(wake_ns / NS_PER_S), (long)(wake_ns % NS_PER_S)}};
     bool has_events =
         timerfd_settime(timer_fd, TFD_TIMER_ABSTIME, &at, NULL) == 0 && signal_fd >= 0;
     (void)poll(fds, 3, has_events ? -1 : (int)(TICK_NS / NS_PER_MS));
