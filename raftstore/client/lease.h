@@ -84,6 +84,13 @@ void client_lease_on_change(struct client_lease *l, void (*on_change)(void *arg)
  * after a reconnection.  The deadline still applies.  The callback receives the lease's `arg`. */
 void client_lease_set_replacement_check(struct client_lease *l, bool (*is_replacing)(void *arg));
 
+/* Set a callback that returns true while only the holder may release the lease.  Automatic renewals
+ * then carry client_keep_mark(), and one is sent when the cluster begins to accept that mark. */
+void client_lease_set_keep_check(struct client_lease *l, bool (*is_kept)(void *arg));
+
+/* Return the Command.handover for such a lease: LOCK_HANDOVER_KEEP, or 0 below LOCK_LEVEL_STOPS. */
+uint32_t client_keep_mark(const struct client *c);
+
 /* Stop tracking the lease without releasing it. Accepts NULL. */
 void client_lease_free(struct client_lease *l);
 
