@@ -34,6 +34,10 @@ int errno_of_code(enum errno_context context, uint32_t code)
         return EINTR;
     if (code == LOCK_BROKEN) /* The kernel would retry the call after ESTALE. */
         return EAGAIN;
+    if (code == LOCK_IN_USE)
+        return EBUSY;
+    if (code == LOCK_IS_LINK)
+        return ELOOP;
     if (code >= sizeof table / sizeof table[0] || table[code][context] == 0)
         return EIO;
     return table[code][context];

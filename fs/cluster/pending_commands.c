@@ -104,6 +104,23 @@ struct pending_command *pending_commands_find_lock(struct fs *fs, const Hf__Comm
     return c;
 }
 
+void pending_commands_keep_times(struct fs *fs, Hf__Command *acquire)
+{
+    struct pending_commands_path *p =
+        fs->pending_commands != NULL
+            ? path_find(fs->pending_commands, pack_bytes(acquire->paths[0]))
+            : NULL;
+    const struct pending_command *c;
+    if (p != NULL)
+        TAILQ_FOREACH(c, &p->commands, link) {
+            if (c->command->op != LOCK_OP_ACQUIRE ||
+                !bytes_equal(pack_bytes(c->command->owner), pack_bytes(acquire->owner)))
+                continue;
+            acquire->ttl_ms = c->command->ttl_ms;
+            acquire->lock_delay_ms = c->command->lock_delay_ms;
+        }
+}
+
 /* Return whether `command` performs `op` on a name, with the destination `to` unless that is NULL.
  * Commands that the daemon sends in the background address a hold by its token (LOCK_F_ANYWHERE)
  * and never match. */

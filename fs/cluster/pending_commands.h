@@ -54,4 +54,8 @@ bool pending_commands_is_lock(const Hf__Command *command);
 void pending_commands_each_unclaimed(struct fs *fs,
                                      void (*visit)(struct fs *fs, const Hf__Command *command));
 
+/* If the previous daemon has sent this acquire of a lease, copy its TTL and lock-delay.  They differ
+ * after a change of options or defaults, and the replayed request must still claim that command. */
+void pending_commands_keep_times(struct fs *fs, Hf__Command *acquire);
+
 #endif

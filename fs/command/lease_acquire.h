@@ -16,6 +16,7 @@ struct lease_acquire {
     uint32_t kind; /* enum lock_kind. */
     uint32_t perm;
     gid_t gid;
+    uint64_t lock_delay_ms;
     struct bytes note;        /* Must stay valid until lease_acquire_start() returns. */
     uint64_t mtime_ns;        /* The file's mtime; 0 means the time of the grant. */
     struct fuse_file_info fi; /* CREATE only: the request's file info. */

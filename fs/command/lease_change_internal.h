@@ -27,6 +27,9 @@ bool lease_change_has_two_paths(const struct lease_change *a);
  * succeed during a concurrent rename, but an unlink(2) applies only to the name that it was given. */
 bool lease_change_follows_rename(const struct lease_change *a);
 
+/* Return true if the cluster knows which holds are in use, and accepts LOCK_F_IDLE. */
+bool lease_change_cluster_checks_use(const struct fs *fs);
+
 /* Return this mount's record of the lease that the command acts on, or NULL if it has none.  The
  * result is cached in a->lease, which holds a reference. */
 struct lease *lease_change_hold(struct lease_change *a);
@@ -45,6 +48,9 @@ bool lease_change_inherit(struct lease_change *a);
 
 /* Call a->on_done, reply to the kernel, and free `a`.  `error` is 0 or a positive errno. */
 void lease_change_done(struct lease_change *a, int error);
+
+/* Fail a release by token, because another client works under the hold.  Frees `a`. */
+void lease_change_refuse_in_use(struct lease_change *a);
 
 /* Handle the cluster's response to the command.  `arg` is the struct lease_change. */
 void lease_change_on_result(void *arg, const struct client_result *r);

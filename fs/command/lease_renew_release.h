@@ -31,6 +31,7 @@ struct lease_change {
     bool is_exclusive; /* A query has shown that the hold excludes all others. */
     bool unlocks;      /* RELEASE: the hold is a flock or fcntl lock. */
     bool others;       /* RELEASE or KEEP by token: the caller does not own the lease. */
+    bool is_foreign;   /* RELEASE by token: the caller is not known to be the holder. */
     /* For COMMAND_KEEP: renew the lease automatically while this process lives. The pid is 0 if the
      * process is not known yet. */
     struct process_id holder;

@@ -315,10 +315,10 @@ static int apply_protect(struct options *o, char **ret_message)
     r |= set_default(o, "lost", "TERM", ret_message);
     r |= set_default(o, "grace", OPTIONS_GRACE, ret_message);
     r |= set_default(o, "session_ttl", "45s", ret_message);
+    if (!is_set(o, "ttl")) /* With `autorenew`, this extends the leases of version 1.0.0. */
+        o->kept_ttl_ms = PROTECT_TTL_MS;
     if (o->keep)
         r |= set_default(o, "ttl", PROTECT_TTL, ret_message);
-    else if (!is_set(o, "ttl"))
-        o->kept_ttl_ms = PROTECT_TTL_MS;
     o->session_pace_ms = SESSION_TTL_MS;
     return r;
 }
@@ -339,7 +339,7 @@ static int parse(int argc,
         .make_dir = config != NULL,
         .allow_other = is_root,
         .unseen_by_uid = true,
-        .ttl_ms = 30000,
+        .ttl_ms = OPTIONS_TTL_MS,
         .session_ttl_ms = SESSION_TTL_MS,
         .timeout_ms = 10000,
         .history_age_ms = HISTORY_AGE_MS,

@@ -20,6 +20,8 @@
 #define OPTIONS_DIRCACHE_MS     10u
 #define OPTIONS_DIRCACHE_ADAPTS UINT64_MAX /* The option is not given (fs/inode/dircache.h). */
 
+#define OPTIONS_TTL_MS 30000u /* The default TTL of a lease that the mount does not renew. */
+
 /* Whether to make the directory underneath the mount immutable (fs/sys/mount_point.h). */
 enum guard_mode {
     GUARD_NONE,
@@ -66,7 +68,7 @@ struct options {
      * user. False (`unseen=token`): only a caller with the lease's descriptor or token. */
     bool unseen_by_uid;
     uint64_t ttl_ms; /* TTL of a lease acquired with O_EXCL. */
-    /* The TTL that replaces `ttl_ms` when the mount starts to renew a lease; 0: no change. */
+    /* The TTL that replaces OPTIONS_TTL_MS when the mount starts to renew a lease; 0: no change. */
     uint64_t kept_ttl_ms;
     uint64_t session_ttl_ms;
     uint64_t session_pace_ms; /* See client_config.session_pace_ms. */

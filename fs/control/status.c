@@ -8,6 +8,7 @@
 #include "fs/attr/lock_report.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/cluster/errno_table.h"
+#include "fs/file/caller_check.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/fuse/fuse_request.h"
 #include "fs/fuse/reply.h"
@@ -27,7 +28,8 @@ struct text_request {
     struct control_handle *handle; /* Holds a reference. */
     size_t size;
     off_t off;
-    bool is_open; /* The request is OPEN, not READ. */
+    bool is_open;               /* The request is OPEN, not READ. */
+    enum job_obstacle obstacle; /* For `status`: why the reader would be refused a lock. */
     struct buf text;
 };
 
@@ -125,8 +127,10 @@ add_job_options(const struct options *o, const struct client_info *info, struct 
 
 /* Append the text of `.holdfast/status`. The argument `status` is the connected node's response, or
  * NULL if the node did not respond. */
-static void status_text(struct control *c, const Hf__Status *status, struct buf *out)
+static void status_text(struct text_request *a, const Hf__Status *status)
 {
+    struct control *c = a->handle->control;
+    struct buf *out = &a->text;
     struct fs *fs = c->fs;
     struct client_info info = client_info(fs->client);
     struct control_counts n = control_count(fs);
@@ -160,13 +164,16 @@ static void status_text(struct control *c, const Hf__Status *status, struct buf 
     line_u64(out, "waiters", n.waiting);
     line_u64(out, "commands_pending", info.n_pending);
     add_job_options(fs->options, &info, out);
+    line_text(out, "reader_refusal", job_obstacle_name(a->obstacle));
+    line_text(out, "last_refusal", job_obstacle_name(fs->refusals.last));
+    line_u64(out, "refusals", fs->refusals.n);
 }
 
 static void on_status(void *arg, const struct client_reply *reply)
 {
     struct text_request *a = arg;
     const Hf__Status *status = reply->status == 0 ? reply->query->status : NULL;
-    status_text(a->handle->control, status, &a->text);
+    status_text(a, status);
     text_request_done(a, 0);
 }
 
@@ -174,10 +181,11 @@ static void query_status(struct text_request *a)
 {
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__STATUS;
+    a->obstacle = caller_obstacle(a->request.fs, &a->request.caller);
     if (client_info(a->request.fs->client).connected &&
         send_query(a, &query, true, false, on_status) == 0)
         return;
-    status_text(a->handle->control, NULL, &a->text);
+    status_text(a, NULL);
     text_request_done(a, 0);
 }
 

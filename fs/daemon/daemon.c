@@ -154,7 +154,7 @@ static void on_jobs_ended(void *arg)
 {
     struct daemon *d = arg;
     d->channel.keeps_mount = !has_supervisor(d);
-    /* Without `grace=`, nothing has waited for the jobs, so their locks must expire. */
+    /* With `noprotect`, nothing has waited for the jobs, so their locks must expire. */
     d->shutdown.has_survivors |= d->channel.keeps_mount && d->fs.ending == LOSS_NONE;
     daemon_stop(d);
 }
@@ -276,7 +276,7 @@ static void begin(struct daemon *d)
             "unmounted are local to this host",
             d->config->dir, n_hidden);
     host_check_request_timeout();
-    host_check_pid_namespace(d->config->options->unseen_by_uid);
+    host_check_pid_namespace(d->config->options->is_unprotected, d->config->options->unseen_by_uid);
     if (r == -EBUSY)
         daemon_fail(d, "%s has a Holdfast mount already", d->config->dir);
     else if (r < 0)

@@ -31,22 +31,23 @@ static void on_deadline(void *arg, uint64_t boot_ns)
         heartbeat_send(&d->heartbeat);
 }
 
-/* A running session keeps the TTL and the grace period that it began with. */
+/* A keepalive extends a running session to longer times, but nothing shortens it. */
 static void check_session(struct daemon *d)
 {
     struct client_info info = client_info(d->client);
-    if (info.session_id != 0 && info.session_grace_ms != d->config->options->grace_ms)
-        daemon_warn(
-            d,
-            "cannot apply the new grace period to flock and fcntl locks: the mount's session keeps "
-            "grace=%llums; when %s has no holders, stop the mount and start it again",
-            (unsigned long long)info.session_grace_ms, d->config->dir);
-    if (info.session_id != 0 && info.session_ttl_ms != info.next_session_ttl_ms)
-        daemon_warn(
-            d,
-            "cannot apply the new session TTL to flock and fcntl locks: the mount's session keeps "
-            "session_ttl=%llums; when %s has no holders, stop the mount and start it again",
-            (unsigned long long)info.session_ttl_ms, d->config->dir);
+    uint64_t grace_ms = d->config->options->grace_ms;
+    if (info.session_id == 0)
+        return;
+    if (info.session_grace_ms > grace_ms || info.session_ttl_ms > info.next_session_ttl_ms)
+        daemon_warn(d,
+                    "cannot shorten the times of the mount's session, which has session_ttl=%llums "
+                    "and grace=%llums; when %s has no holders, stop the mount and start it again",
+                    (unsigned long long)info.session_ttl_ms,
+                    (unsigned long long)info.session_grace_ms, d->config->dir);
+    else if (info.session_grace_ms < grace_ms || info.session_ttl_ms < info.next_session_ttl_ms)
+        LOG_INFO("extending the mount's session, as soon as all nodes run Holdfast 2.0 or later",
+                 "session_ttl_ms=%llu grace_ms=%llu", (unsigned long long)info.next_session_ttl_ms,
+                 (unsigned long long)grace_ms);
 }
 
 static void open_socket(struct daemon *d)

@@ -6,6 +6,7 @@
 #define HOLDFAST_FS_DAEMON_FUSE_SESSION_H
 
 #include "fs/core/fs.h"
+#include "fs/daemon/busy_mount.h"
 #include "fs/recovery/inflight.h"
 
 struct fuse_channel {
@@ -38,6 +39,7 @@ struct fuse_channel {
     /* Ticks of the `trial` timer for which an isolated request may still wait for its reply. */
     unsigned n_ticks;
     uv_timer_t trial;
+    struct busy_mount busy;
     void (*on_gone)(void *arg); /* Called after an external unmount or a read error. */
     void *arg;
 };

@@ -57,6 +57,10 @@ void leases_init(struct lease_table *t,
 
 void lease_changed(struct lease *h)
 {
+    bool is_renewed = h->state == LEASE_LIVE && auto_renew_is_active(h);
+    h->table->n_renewed += is_renewed;
+    h->table->n_renewed -= h->is_counted;
+    h->is_counted = is_renewed;
     saved_changed(h->table->saved, &h->saved);
 }
 
@@ -179,6 +183,11 @@ static bool is_replacing(void *arg)
     return h->left && h->for_request;
 }
 
+static bool is_kept(void *arg)
+{
+    return auto_renew_is_kept(arg);
+}
+
 static void on_change(void *arg)
 {
     struct lease *h = arg;
@@ -194,6 +203,8 @@ void lease_set_lock_delay(struct lease *h, uint64_t lock_delay_ms)
         return;
     if (lock_delay_ms != 0)
         margin.grace_ms = 0;
+    if (lock_delay_ms != 0 && h->table->keep_all) /* The lease began with the longer TTL. */
+        margin.kept_ttl_ms = 0;
     client_lease_set_margin(h->deadline, margin);
     on_change(h);
 }
@@ -248,6 +259,7 @@ struct lease *leases_add(struct lease_table *t,
                                    auto_renew_is_active(h), on_lost, h);
     client_lease_on_change(h->deadline, on_change);
     client_lease_set_replacement_check(h->deadline, is_replacing);
+    client_lease_set_keep_check(h->deadline, is_kept);
     return h;
 }
 
@@ -269,6 +281,7 @@ struct lease *leases_add_again(struct lease_table *t,
     client_lease_resume(h->deadline, deadline);
     client_lease_on_change(h->deadline, on_change);
     client_lease_set_replacement_check(h->deadline, is_replacing);
+    client_lease_set_keep_check(h->deadline, is_kept);
     return h;
 }
 

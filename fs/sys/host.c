@@ -161,14 +161,19 @@ void host_check_request_timeout(void)
     }
 }
 
-void host_check_pid_namespace(bool unseen_by_uid)
+void host_check_pid_namespace(bool is_unprotected, bool unseen_by_uid)
 {
-    if (process_pid_namespace() != 0)
-        LOG_WARN("cannot identify processes outside this container: lost= does not stop them, "
-                 "their leases are not auto-renewed, and the option unseen= decides who may renew "
-                 "and release them; if such processes use this mount, run the mount in the host's "
-                 "PID namespace",
+    if (process_pid_namespace() == 0)
+        return;
+    if (is_unprotected)
+        LOG_WARN("cannot identify processes outside this container: their leases are not "
+                 "auto-renewed, and the option unseen= decides who may renew and release them; if "
+                 "such processes use this mount, run the mount in the host's PID namespace",
                  "unseen=%s", unseen_by_uid ? "uid" : "token");
+    else
+        LOG_WARN("cannot identify processes outside this container, so they are refused locks; if "
+                 "such processes use this mount, run the mount in the host's PID namespace",
+                 "%s", "");
 }
 
 void host_raise_limits(void)

@@ -35,7 +35,7 @@ void host_check_request_timeout(void);
  * from outside.
  *
  * @unseen_by_uid: true for the mount option `unseen=uid`, false for `unseen=token`; only logged. */
-void host_check_pid_namespace(bool unseen_by_uid);
+void host_check_pid_namespace(bool is_unprotected, bool unseen_by_uid);
 
 /* Raise the soft limit on open descriptors to the hard limit. */
 void host_raise_limits(void);

@@ -1,6 +1,7 @@
 /* The FUSE handlers of wait directories.  Each passes other nodes on to the wrapped handler. */
 #include "fs/wait/internal.h"
 
+#include "fs/file/caller_check.h"
 #include "fs/fuse/fuse_request.h"
 #include "fs/fuse/reply.h"
 #include "fs/loss/fence.h"
@@ -112,10 +113,10 @@ static void on_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
     if (!inode_is_wait_node(ino))
         next(req)->open(req, ino, fi);
-    else if ((fi->flags & O_ACCMODE) == O_WRONLY || (fi->flags & O_ACCMODE) == O_RDWR)
+    else if ((fi->flags & O_ACCMODE) != O_WRONLY && (fi->flags & O_ACCMODE) != O_RDWR)
+        (void)fs_reply_err(req, EACCES); /* Neither cat(1) nor a read-only volume may lock. */
+    else if (!caller_refuse(req))
         opening_begin(req, wait_node_use(fuse_request_fs(req), ino), (fi->flags & O_TRUNC) != 0);
-    else /* Neither cat(1) nor a read-only volume may lock. */
-        (void)fs_reply_err(req, EACCES);
 }
 
 /* ---- The descriptor ---- */
