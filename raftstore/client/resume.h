@@ -67,9 +67,11 @@ uint64_t client_claimable_of_call(const struct client *c, uint64_t call_id, uint
 int client_claim(
     struct client *c, uint64_t handle, uint64_t timeout_ms, client_result_cb cb, void *arg);
 
-/* Send keepalives for the session of another process, which may still use it.  The caller sends no
- * commands.  Call directly after client_new(). */
-void client_join_session(struct client *c, uint64_t id);
+/* Use the session of another process.  Call directly after client_new().
+ *
+ * @first_seq: 1 if that process may still use the session; the caller then sends no commands.
+ * Otherwise a sequence number above all that it has used. */
+void client_join_session(struct client *c, uint64_t id, uint64_t first_seq);
 
 /* Report CLIENT_SESSION_LOST synchronously if the session's local deadline has passed. */
 void client_check_session(struct client *c);

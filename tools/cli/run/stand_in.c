@@ -5,13 +5,15 @@
 #include "tools/cli/run/run.h"
 
 #include "raftstore/client/resume.h"
+#include "raftstore/client/session_retry.h"
 
 #include <fcntl.h>
 #include <unistd.h>
 
 #define CONNECT_POLL_MS 2
+#define UNUSED_SEQ      (UINT64_C(1) << 48) /* Above every sequence number that `run` has used. */
 
-static bool connect_again(struct run *r)
+static bool connect_again(struct run *r, bool has_run_died)
 {
     struct cli *cli = r->cli;
     cli->spans = NULL;
@@ -29,21 +31,22 @@ static bool connect_again(struct run *r)
     (void)uv_timer_init(&cli->loop, &r->renew_timer); /* Cannot fail. */
     (void)uv_timer_init(&cli->loop, &r->message_timer);
     memset(r->holds, 0, sizeof r->holds);
-    if (!run_uses_leases(r))
-        client_join_session(cli->client, session_id);
+    /* Any session can extend a lease, but only the one that has acquired it can shorten it. */
+    if (session_id != 0 && (has_run_died || !run_uses_leases(r)))
+        client_join_session(cli->client, session_id, has_run_died ? UNUSED_SEQ : 1);
     return true;
 }
 
-static bool stand_in(struct run *r)
+static bool stand_in(struct run *r, bool has_run_died)
 {
-    r->is_standing_in = r->is_standing_in || connect_again(r);
+    r->is_standing_in = r->is_standing_in || connect_again(r, has_run_died);
     return r->is_standing_in;
 }
 
 void run_keep_locks(void *arg)
 {
     struct run *r = arg;
-    if (!stand_in(r))
+    if (!stand_in(r, false))
         return;
     uint64_t now_ns = clock_boot_ns(clock_system());
     if (run_uses_leases(r) && now_ns >= r->stand_in_boot_ns) {
@@ -81,10 +84,12 @@ void run_free_locks(void *arg, int exit_code)
     r->run_ms = (clock_boot_ns(clock_system()) - r->start_boot_ns) / NS_PER_MS;
     r->result = LOCK_OUTCOME_EXITED + (uint32_t)exit_code;
     detach_streams();
-    if (!stand_in(r) || !wait_for_leader(r->cli))
+    if (!stand_in(r, true) || !wait_for_leader(r->cli))
         return; /* The locks expire. */
     client_set_outcome(r->cli->client, r->result, r->run_ms);
     run_hold_end(r, exit_code);
+    if (run_uses_leases(r) && client_is_session_loss(r->holds[0].code))
+        run_hold_end(r, exit_code);              /* The leases outlive that session. */
     if (r->may_be_broken || !run_uses_leases(r)) /* Closing a session does not reveal a break. */
         run_confirm_stop(r);
     cli_disconnect(r->cli);
