@@ -34,7 +34,7 @@ def playbook_is_idempotent_and_logs_no_token(operator: Operator) -> None:
     control = operator.machines[SPARE]
     set_up_control(control, INVENTORY)
     for host in "a", "web1", "gw":
-        control.write(f"/root/host_vars/{host}", "holdfast_protect: true\n")
+        control.write(f"/root/host_vars/{host}", "holdfast_no_protect: true\n")
     first, second = operator.type(SPARE, PLAY), operator.type(SPARE, PLAY)
     equal(re.findall(r" changed=(\d+) ", second), ["0"] * len(HOSTS), "each host's changes in the second run")
     # A join token contains a node's address, followed by a slash and the secret.
@@ -45,15 +45,17 @@ def playbook_is_idempotent_and_logs_no_token(operator: Operator) -> None:
     operator.type("gw", "curl -fs --cacert /etc/holdfast/tls-gateway/ca.crt https://gw:8443/readyz")
 
 
-def playbook_protects_only_the_selected_hosts(operator: Operator) -> None:
-    """holdfast_protect sets the mount option `protect`.  The previous step set it for a, web1 and gw (no mount)."""
-    def protected() -> list[str]:
-        find_option = "grep -sx protect /etc/holdfast/mounts/locks.conf || true"
+def playbook_opts_out_only_the_selected_hosts(operator: Operator) -> None:
+    """holdfast_no_protect sets the option `noprotect`.  The previous step set it for a, web1 and gw (no mount)."""
+    def unprotected() -> list[str]:
+        find_option = "grep -sx noprotect /etc/holdfast/mounts/locks.conf || true"
         return [host for host in HOSTS if operator.type(host, find_option)]
 
-    equal(protected(), ["a", "web1"], "the protected hosts")
-    operator.type(SPARE, PLAY + " -e holdfast_protect=true --limit b,web2")
-    equal(protected(), ["a", "b", "web1", "web2"], "the protected hosts after a later run")
+    equal(unprotected(), ["a", "web1"], "the unprotected hosts")
+    operator.type(SPARE, PLAY + " -e holdfast_no_protect=true --limit b,web2")
+    equal(unprotected(), ["a", "b", "web1", "web2"], "the unprotected hosts after a later run")
+    operator.type(SPARE, PLAY + " -e holdfast_protect=true --limit b,c,web2")
+    equal(unprotected(), ["a", "web1"], "the unprotected hosts after holdfast_protect")
 
 
 def cloud_init_example_matches_the_schema(t: Test) -> None:
@@ -112,7 +114,7 @@ def main(t: Test) -> None:
     with Machines(t, [*HOSTS, SPARE]) as machines:
         operator = Operator(t, machines)
         playbook_is_idempotent_and_logs_no_token(operator)
-        playbook_protects_only_the_selected_hosts(operator)
+        playbook_opts_out_only_the_selected_hosts(operator)
         cloud_init_instances_join_and_lock(operator)
         revoking_unseen_hosts_unblocks_ca_rotation(operator)
 

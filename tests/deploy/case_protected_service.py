@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Under `protect`, a systemd service survives a short outage, restarts after a long one, and never runs on two hosts.
+"""By default, a systemd service survives a short outage, restarts after a long one, and never runs on two hosts.
 
 Host a is the only node.  Hosts b and c run the service, which appends timestamps to a file for each invocation."""
 # seconds: 240
@@ -57,8 +57,7 @@ def set_up(a: Booted, b: Booted, c: Booted) -> None:
     for number, host in enumerate((a, b, c), 1):
         host.write("/etc/hosts", "127.0.0.1 localhost\n10.9.0.1 a\n10.9.0.2 b\n10.9.0.3 c\n")
         host.run(f"systemd-sysusers && ip address add 10.9.0.{number}/24 dev lan && ip link set lan up")
-    join = commands(a.run("holdfast cluster create --protect").stdout)[1]
-    b.run(join.replace("--protect ", ""))  # This host gets the option while its mount is running.
+    join = commands(a.run("holdfast cluster create").stdout)[1]
     for host in b, c:
         host.write("/root/work", WORK, 0o755)
         host.write("/etc/systemd/system/work.service", UNIT)

@@ -146,7 +146,7 @@ def taken_away(bench):
     p = bench.start("acquire", "late-anew", "--ttl", "10m", "--timeout", "60s")
     wait_for("late-anew to be held", 60, lambda: bench.relay.keeps and not bench.is_free("late-anew"), 0.1)
     lost = json.loads(bench.cli("show", "late-anew", "--json").stdout)["holds"][0]["token"]
-    equal(bench.cli("break", "late-anew", "--token", lost).returncode, 0, "break")
+    equal(bench.cli("break", "--now", "late-anew", "--token", lost).returncode, 0, "break")
     bench.relay.let_go(lose=True)
     out, err = p.communicate(timeout=60)
     check(p.returncode == 0 and int(out) > lost, f"acquire: {(p.returncode, out, err)}, not a token above {lost}")

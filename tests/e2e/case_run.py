@@ -401,7 +401,7 @@ def waiting(bench):
         equal(bench.show("waiting")["n_waiters"], 0, "waiters")
         bench.wait_free("other")
     # Stopped for so long that the session is gone: it stands in line anew.
-    p = bench.start("--ttl", "3s", "--grace", "0", bench.b.path("waiting"), "--", "true")
+    p = bench.start("--ttl", "3s", "--grace", "1s", bench.b.path("waiting"), "--", "true")
     bench.wait_waiters("waiting", 1)
     p.send_signal(signal.SIGTSTP)
     bench.wait_waiters("waiting", 0)
@@ -411,7 +411,7 @@ def waiting(bench):
     equal(p.wait(SECONDS), 0, "exit code")
     # Stopped when it was granted, until its session had run out, which nobody minded: it must not wait for itself.
     held = bench.listener(bench.a.path("waiting"))
-    p = bench.start("--ttl", "5s", "--grace", "0", bench.b.path("waiting"), "--", "true")
+    p = bench.start("--ttl", "5s", "--grace", "1s", bench.b.path("waiting"), "--", "true")
     bench.wait_waiters("waiting", 1)
     p.send_signal(signal.SIGSTOP)
     bench.end(held)
@@ -438,7 +438,7 @@ def lost(bench):
     """Cut off: the command and its children are told before another is granted."""
     margins = []
     for round_ in range(3):
-        p = bench.listener("--ttl", "3s", "--grace", "0", bench.a.path("lost"), host="cut-off")
+        p = bench.listener("--ttl", "3s", "--grace", "1s", bench.a.path("lost"), host="cut-off")
         realtime(p.pid, p.command)
         taker = subprocess.Popen([sys.executable, "-c", TAKER, bench.b.path("lost")], stdout=subprocess.PIPE,
                                  text=True)
@@ -455,7 +455,7 @@ def lost(bench):
     check(min(margins) > 0, f"granted to another before the command was told: {margins}")
     # By another signal; and all of a tree, though the parent goes first.
     script = "trap '' TERM; sh -c 'sleep 1000 & echo $!; wait' & wait"
-    p = bench.start("--ttl", "3s", "--grace", "0", "--kill-after-loss", "KILL", bench.a.path("lost"), "--", "sh", "-c",
+    p = bench.start("--ttl", "3s", "--grace", "1s", "--kill-after-loss", "KILL", bench.a.path("lost"), "--", "sh", "-c",
                     script, host="cut-off")
     grandchild = int(p.stdout.readline())
     bench.relay.cut("cut-off")
@@ -467,14 +467,14 @@ def lost(bench):
 
 def stopped(bench):
     """Run itself was stopped beyond its session's end."""
-    p = bench.listener("--ttl", "3s", "--grace", "0", bench.a.path("stopped"))
+    p = bench.listener("--ttl", "3s", "--grace", "1s", bench.a.path("stopped"))
     taker = subprocess.Popen([sys.executable, "-c", TAKER, bench.b.path("stopped")], stdout=subprocess.PIPE, text=True)
     bench.wait_waiters("stopped", 1)
     p.send_signal(signal.SIGTSTP)
     wait_for("both to stop", SECONDS, lambda: state(p.command) == "T" and state(p.pid) == "T")
     check(int(taker.stdout.readline()) > 0, "the other's grant")
+    wait_for("the guard to kill the stopped command", SECONDS, lambda: state(p.command) in ("gone", "Z"))
     p.send_signal(signal.SIGCONT)
-    equal(p.stdout.readline().split()[0], "SIGTERM", "the first that the command hears")
     bench.end(p, 79)
     equal(taker.wait(SECONDS), 0, "the other")
 

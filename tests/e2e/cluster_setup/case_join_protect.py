@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""`cluster create --protect` and `join --protect` configure the mount, and invitations pass the option on."""
+"""`cluster create` and `join` protect by default, and only --no-protect turns that off."""
 # seconds: 20
 # sanitized: no
 import json
@@ -13,65 +13,71 @@ CONFIG = "/etc/holdfast/mounts/locks.conf"
 
 
 def expect_protect(op: Operator, host: str, expected: bool) -> None:
-    equal(op.type(host, f"cat {CONFIG}").splitlines().count("protect"), int(expected), f"protect lines on {host}")
+    lines = op.type(host, f"cat {CONFIG}").splitlines()
+    equal(lines.count("noprotect"), int(not expected), f"noprotect lines on {host}")
     session = op.type(host, "flock /locks/probe grep own=yes /locks/.holdfast/sessions")
     # The TTL in the cluster includes the grace period.
     check(f"ttl_ms={50000 if expected else 10000}" in session, f"the session of {host} has the wrong TTL: {session}")
+    equal("noprotect" in op.type(host, "holdfast status || true"), not expected, f"the status of {host} names noprotect")
 
 
 def changes(op: Operator, host: str, command: str) -> bool:
     return json.loads(op.type(host, command + " --json 2>/dev/null"))["changed"]
 
 
-def printed_commands_pass_the_option_on(op: Operator) -> None:
-    created = op.type("a", "holdfast cluster create --protect")
+def every_host_protects_by_default(op: Operator) -> None:
+    created = op.type("a", "holdfast cluster create")
     node, mount = commands(created)
-    check("--protect" in mount, mount)
     joined = op.type("b", node), op.type("b", "holdfast cluster invite mount | ssh web1 holdfast cluster join -")
     for output in created, *joined:
-        check("'holdfast run' has its own --ttl" in output, output)
-    for host, command in ("a", "holdfast cluster create --protect"), ("b", node), ("web1", mount):
-        for repeated in command, command.replace(" --protect", ""):
-            check(not changes(op, host, repeated), f"repeating '{repeated}' changed {host}")
+        check("a job is stopped after about 45 s" in output, output)
+    for host, command in ("a", "holdfast cluster create"), ("b", node), ("web1", mount):
+        for option in "", " --protect":  # A remount would be refused, because a lock is held.
+            check(not changes(op, host, f"flock /locks/job {command}{option}"), f"'{command}{option}' changed {host}")
         expect_protect(op, host, True)
-    op.type("a", f"grep '^source .*b:7100' {CONFIG}")  # The option does not make the file count as edited.
 
 
-def gateway_rejects_the_option(op: Operator) -> None:
-    join = op.invite("gateway")
-    check("--protect" not in join, join)
-    op.refused("web2", join + " --protect", 2, "--protect", "gateway")
+def conflicting_options_are_rejected(op: Operator) -> None:
+    for option in "--protect", "--no-protect":
+        op.refused("web2", f"{op.invite('gateway')} {option}", 2, option, "gateway")
+    for command in op.invite("mount"), "holdfast cluster create":
+        op.refused("web2", command + " --protect --no-protect", 2, "mutually exclusive")
 
 
-def running_mount_gets_the_option_only_when_idle(op: Operator) -> None:
+def running_mount_changes_only_when_idle(op: Operator) -> None:
     join = op.invite("mount")
-    op.type("web2", f"printf '# --protect\\n%s\\n' {join.split()[-1]} | holdfast cluster join -")
-    op.refused("web2", "flock /locks/job " + join, 1, "--protect", "Stop the programs")
-    op.type("web2", "echo a:7100 /locks holdfast defaults 0 0 >/etc/fstab")
-    op.refused("web2", join, 1, "--protect", "/etc/fstab")
-    expect_protect(op, "web2", False)
-    op.type("web2", f": >/etc/fstab; printf 'ttl 2m' >>{CONFIG}")
-    check(changes(op, "web2", join), "adding the option reports no change")
-    expect_protect(op, "web2", True)
-    op.type("web2", f"grep -x 'ttl 2m' {CONFIG}")
+    op.type("web2", join)
+    op.type("web2", f"printf 'protect\\nttl 2m' >>{CONFIG}")  # Version 1 wrote the first line.
+    for option, protects in (" --no-protect", False), (" --protect", True):
+        op.refused("web2", "flock /locks/job " + join + option, 1, option, "Stop the programs")
+        op.type("web2", f"echo a:7100 /locks holdfast {'noprotect' if protects else 'defaults'} 0 0 >/etc/fstab")
+        op.refused("web2", join + option, 1, option, "/etc/fstab")
+        op.type("web2", ": >/etc/fstab")
+        expect_protect(op, "web2", not protects)
+        check(changes(op, "web2", join + option), f"{option} reports no change")
+        for repeated in join + option, join:
+            check(not changes(op, "web2", repeated), f"repeating '{repeated}' reports a change")
+        expect_protect(op, "web2", protects)
+        op.type("web2", f"grep -x 'ttl 2m' {CONFIG}")
 
 
-def option_is_off_until_it_is_requested(op: Operator) -> None:
-    output = op.type("c", "holdfast cluster create && holdfast cluster invite mount")
-    equal(["--protect" in join for join in commands(output)], [False] * 3, "--protect in the join commands")
+def other_hosts_do_not_inherit_the_opt_out(op: Operator) -> None:
+    created = op.type("c", "holdfast cluster create --no-protect")
+    check("keep running" in created, created)
     expect_protect(op, "c", False)
-    output = op.type("c", "holdfast cluster create --protect && holdfast cluster invite mount")
-    check("join --protect" in output, output)
-    expect_protect(op, "c", True)
+    op.type("d", commands(created)[0] + " --no-protect")
+    expect_protect(op, "d", False)
+    op.type("d", f"grep '^source .*d:7100' {CONFIG}")  # The option does not make the file count as edited.
+    equal(["protect" in join for join in commands(created)], [False] * 2, "an option in the join commands")
 
 
 def main(t: Test) -> None:
-    with Machines(t, ["a", "b", "c", "web1", "web2"]) as machines:
+    with Machines(t, ["a", "b", "c", "d", "web1", "web2"]) as machines:
         op = Operator(t, machines)
-        printed_commands_pass_the_option_on(op)
-        gateway_rejects_the_option(op)
-        running_mount_gets_the_option_only_when_idle(op)
-        option_is_off_until_it_is_requested(op)
+        every_host_protects_by_default(op)
+        conflicting_options_are_rejected(op)
+        running_mount_changes_only_when_idle(op)
+        other_hosts_do_not_inherit_the_opt_out(op)
 
 
 if __name__ == "__main__":

@@ -100,19 +100,20 @@ def locks_of_a_dead_host_can_be_broken(typist):
     equal(held(), ["d/two", "job", "one"], "locks after the refusals")
 
     # A hold that is granted after the list was shown is not broken.
-    typist.type("a", "mkfifo answer; exec 3<>answer; (holdfast break --host web1 <&3 >said 2>&1; echo $? >status) & "
+    typist.type("a", "mkfifo answer; exec 3<>answer; "
+                     "(holdfast break --now --host web1 <&3 >said 2>&1; echo $? >status) & "
                      "until grep -qs \"type 'yes'\" said; do sleep 0.1; done")
     typist.type("web1", "echo release $(sed -n 's/^token=//p' /locks/one) >>/locks/one; "
                         "set -C; echo x >/locks/one; echo renew 1h >>/locks/one")
     equal(typist.type("a", "echo yes >answer; until [ -s status ]; do sleep 0.1; done; cat status"), "0\n", "status")
     equal(held(), ["job", "one"], "locks after the break")
-    holds = typist.ask("break --host", "a", "holdfast break --host web1 --yes")["holds"]
+    holds = typist.ask("break --host", "a", "holdfast break --now --host web1 --yes")["holds"]
     equal([hold["path"] for hold in holds], ["one"], "broken holds")
     equal(held(), ["job"], "locks after the second break")
 
     # A lease outlives the session that took it.
     typist.type("web1", "holdfast acquire /locks/orphan --ttl 1h && umount /locks")
-    typist.type("a", "holdfast break --host web1 --yes")
+    typist.type("a", "holdfast break --now --host web1 --yes")
     equal(held(), ["job"], "locks after the host's sessions have ended")
 
 

@@ -28,7 +28,7 @@ def ordinary_names_stay_usable(t, c, plain):
     done = holdfast(t, "run", plain.path(".wait=1s"), "--", "echo", "ran")
     equal((done.stdout, done.stderr), ("ran\n", ""), "a path with nowaitdirs")
     done = holdfast(t, "run", "--cluster", c.addresses(), ".wait=1s/job", "--", "echo", "ran")
-    check(done.stdout == "ran\n" and "lock of its own" in done.stderr, f"a name: {done}")
+    check(done.returncode == 2 and "lock of its own" in done.stderr, f"a name: {done}")
 
 
 def doctor_reports_hidden_names(t, c, plain):

@@ -57,7 +57,7 @@ def test_lost_response_to_the_release_is_no_loss():
 def test_expiry_after_the_exit_of_the_command_is_no_loss():
     with racing() as race:
         _, host = race.hosts()
-        run, pid = start(race, host.lock_name("job"), "--ttl", "4s", "--grace", "0")
+        run, pid = start(race, host.lock_name("job"), "--ttl", "4s", "--grace", "1s")
         end_command(run, pid)
         subprocess.run(["flock", host.path("job"), "true"], check=True, timeout=60)
         race.gate.reconnect()

@@ -10,7 +10,6 @@ import time
 
 from case_run import LISTENER, SECONDS, TAKER, flock_free, mentions, try_all
 from cluster import boot_ns, check, equal, run_case
-from scheduling import cpu_wait_ns
 
 
 def job_runs_once_per_slot(bench):
@@ -61,7 +60,7 @@ def taker(mount, name):
 def lock_outlives_a_killed_run(bench):
     """If the command kills run with SIGKILL, the lock is still held for the full period from the grant."""
     before = boot_ns()
-    p = bench.start("--ttl", "3s", "--grace", "0", "--at-least", "5s", bench.a.path("killed"), "--", "sh", "-c",
+    p = bench.start("--ttl", "3s", "--grace", "1s", "--at-least", "5s", bench.a.path("killed"), "--", "sh", "-c",
                     "kill -9 $PPID")
     equal(p.wait(SECONDS), -signal.SIGKILL, "run")
     other = taker(bench.b, "killed")
@@ -70,7 +69,7 @@ def lock_outlives_a_killed_run(bench):
     equal(other.wait(SECONDS), 0, "the other")
     # A run that is killed while waiting does not block the lock for the --at-least period.
     held = bench.listener(bench.a.path("killed"))
-    p = bench.start("--ttl", "3s", "--grace", "0", "--at-least", "1h", bench.b.path("killed"), "--", "true")
+    p = bench.start("--ttl", "3s", "--grace", "1s", "--at-least", "1h", bench.b.path("killed"), "--", "true")
     bench.wait_waiters("killed", 1)
     p.kill()
     p.wait(SECONDS)
@@ -96,16 +95,13 @@ def long_job_holds_until_it_exits(bench):
 def loss_signals_the_command(bench):
     """The command is signaled in time after a partition or a break."""
     for least in ("2s", "4s"):
-        p = bench.listener("--ttl", "3s", "--grace", "0", "--at-least", least, bench.a.path("lost"), host="cut-off")
+        p = bench.listener("--ttl", "3s", "--grace", "1s", "--at-least", least, bench.a.path("lost"), host="cut-off")
         other = taker(bench.b, "lost")
         bench.wait_waiters("lost", 1)
-        waited_ns = cpu_wait_ns(p.pid) + cpu_wait_ns(p.command)
         bench.relay.cut("cut-off")
         name, when = p.stdout.readline().split()
-        # Without a grace period, the margin covers clock drift but no wait for a CPU.
-        signaled_ns = int(when) - (cpu_wait_ns(p.pid) + cpu_wait_ns(p.command) - waited_ns)
         equal(name, "SIGTERM", "the signal that the command received")
-        check(int(other.stdout.readline()) > signaled_ns, "the next grant preceded the command's SIGTERM")
+        check(int(other.stdout.readline()) > int(when), "the next grant preceded the command's SIGTERM")
         bench.relay.heal("cut-off")
         bench.end(p, 79)
         equal(other.wait(SECONDS), 0, "the other")

@@ -105,7 +105,7 @@ def service_holds_the_lock_until_the_rest_has_exited(site):
 
 
 def service_kills_the_rest_after_the_grace_period(site):
-    for grace, is_lost in ("0", False), ("200ms", False), ("200ms", True):
+    for grace, is_lost in ("1ms", False), ("200ms", False), ("200ms", True):
         run, master, worker = site.start_pool(grace)
         site.break_lock() if is_lost else os.kill(master, signal.SIGRTMIN)
         run.communicate(timeout=SECONDS)
@@ -155,16 +155,6 @@ def hidden_descendants_are_signaled(site):
     equal((run.returncode, list(filter(status_of, job))), (79, []), "exit status and surviving processes")
 
 
-def run_warns_without_its_own_proc_and_claims_no_signal(site):
-    run = site.start("--quiet --grace 200ms", "sh", "-c", "exec 3<&0; (echo; read line <&3) & wait",
-                     prefix=["unshare", "--pid", "--fork"])
-    check("warning: /proc" in run.stderr.readline(), "run does not warn")
-    run.stdout.readline()
-    site.break_lock()
-    errors = run.stderr.readline() + run.stderr.readline() + site.finish(run, 79)
-    check("sent to the descendants" not in errors and "grace period has ended" in errors, errors)
-
-
 def process_1_reaps_while_it_waits_and_obeys_its_command(site):
     holder = site.hold()
     container = ["unshare", "--pid", "--fork", "--mount-proc", "sh", "-c", 'sleep 600 & exec "$@"', "sh"]
@@ -187,7 +177,7 @@ def main(t):
                  service_kills_the_rest_after_the_grace_period, service_excludes_command_only,
                  standby_survives_a_reload_and_names_the_wait_option, lease_passes_to_the_calling_script,
                  job_survives_a_filter_that_forbids_mlock, guard_locks_its_memory_under_another_filter,
-                 hidden_descendants_are_signaled, run_warns_without_its_own_proc_and_claims_no_signal,
+                 hidden_descendants_are_signaled,
                  process_1_reaps_while_it_waits_and_obeys_its_command):
         print(part.__name__, flush=True)
         part(site)

@@ -205,26 +205,34 @@ def inherited_children_are_ignored(bench):
 
 
 def loss_signals_all_descendants(bench):
-    """A loss signals all descendants, including stopped ones, and run does not wait forever for them to exit."""
-    libc = ctypes.CDLL(None, use_errno=True)
-    frozen = bench.start("frozen", "sh", "-c", "echo $$; exec sleep 1000", options=["--grace", "0"])
-    pid = int(frozen.stdout.readline())
-    equal(libc.ptrace(16, pid, None, None), 0, "PTRACE_ATTACH")  # The traced process now receives no signals.
-    os.waitpid(pid, 0)
-    deaf, log, pids = bench.family("deaf", ["--grace", "0"])
+    """A loss signals all descendants, including stopped ones, and the lock moves only after the last has exited."""
+    deaf, log, pids = bench.family("deaf", ["--grace", "1h"])
     os.kill(pids["daemon"], signal.SIGSTOP)
     wait_for("the daemon to stop", SECONDS, lambda: state(pids["daemon"]) == "T")
-    for name in ("frozen", "deaf"):
-        bench.cluster.cli("break", name, "--token", bench.a.token(name))
+    bench.cluster.cli("break", "deaf", "--token", bench.a.token("deaf"))
     log.wait(*(f"{who} SIGTERM" for who in pids))
-    os.kill(pids["command"], signal.SIGKILL)
-    for p, left in ((frozen, pid), (deaf, 2)):
-        equal(p.wait(SECONDS), 79, "exit code")
-        loss, rest = p.stderr.readline(), p.stderr.readline()  # Other processes keep the pipe open.
-        check("operator" in loss and mentions(rest, left), f"stderr of run: {loss}{rest}")
-    wait_for("the kernel to kill what was frozen", SECONDS, lambda: os.waitpid(pid, os.WNOHANG)[0] == pid)
-    for who in ("child", "daemon"):
+    for who in ("command", "child", "daemon"):
+        check(not bench.is_free("deaf"), f"the broken lock is free while the {who} runs")
         os.kill(pids[who], signal.SIGKILL)
+        wait_for(f"the {who} to exit", SECONDS, lambda: state(pids[who]) == "gone")
+    equal(deaf.wait(SECONDS), 79, "exit code")
+    check("operator" in deaf.stderr.read(), "run does not mention the operator")
+    check(bench.is_free("deaf"), "the broken lock is still withheld after the job has exited")
+
+
+def guard_confirms_after_run_has_given_up(bench):
+    """run does not wait forever for a killed process.  A traced one stays until its tracer has reaped it."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    frozen = bench.start("frozen", "sh", "-c", "echo $$; exec sleep 1000", options=["--ttl", "10m", "--grace", "100ms"])
+    pid = int(frozen.stdout.readline())
+    equal(libc.ptrace(16, pid, None, None), 0, "PTRACE_ATTACH")
+    os.waitpid(pid, 0)
+    bench.cluster.cli("break", "frozen", "--token", bench.a.token("frozen"))
+    equal(frozen.wait(SECONDS), 79, "exit code")
+    check(not bench.is_free("frozen"), "the broken lock is free while a process of the job exists")
+    os.waitpid(pid, 0)
+    wait_for("the guard to confirm the stop", SECONDS, lambda: bench.is_free("frozen"))
+    check(mentions(frozen.stderr.read(), pid), "run does not name the remaining process")
 
 
 def command_only_ignores_descendants(bench):
@@ -234,16 +242,15 @@ def command_only_ignores_descendants(bench):
     equal(p.wait(SECONDS), 3, "exit code")
     check(bench.is_free("only"), "the lock when the command has ended")
     os.kill(int(p.stdout.read()), signal.SIGKILL)
-    p, log, pids = bench.family("only", options=[*only, "--grace", "0"])
+    p, log, pids = bench.family("only", options=[*only, "--grace", "1h"])
     p.send_signal(signal.SIGHUP)
     log.wait("command SIGHUP")
     bench.cluster.cli("break", "only", "--token", bench.a.token("only"))
     log.wait(*(f"{who} SIGTERM" for who in pids))
-    os.kill(pids["command"], signal.SIGKILL)
+    for pid in pids.values():
+        os.kill(pid, signal.SIGKILL)
     equal(p.wait(SECONDS), 79, "exit code")
     equal([line for line in log.lines() if "SIGHUP" in line], ["command SIGHUP"], "recipients of SIGHUP")
-    for who in ("child", "daemon"):
-        os.kill(pids[who], signal.SIGKILL)
 
 
 def ctrl_c_is_delivered_once(bench):
@@ -282,7 +289,7 @@ def main(t):
     for part in (sigterm_stops_background_services, terminating_signals_reach_all_descendants,
                  cleanup_processes_can_finish, nested_command_is_signaled_once, inherited_children_are_ignored,
                  command_only_ignores_descendants, ctrl_c_is_delivered_once, descendants_keep_the_lock,
-                 loss_signals_all_descendants):
+                 loss_signals_all_descendants, guard_confirms_after_run_has_given_up):
         part(bench)
 
 

@@ -63,12 +63,12 @@ def grace_does_not_delay_a_release(bench):
     bench.code(0, "--grace", "1h", "--at-least", "1s", path, "--", "true")
     bench.code(0, "--wait", "50s", "--at-least", "30d", path, "--", "true")
     bench.cluster.cli("release", "clean", "--token", bench.show("clean")["holds"][0]["token"])
-    for value in ("-1", "soon", "25h", ""):
+    for value in ("0", "-1", "soon", "25h", ""):
         bench.code(2, "--grace", value, path, "--", "true")
 
 
 def session_ttl_includes_the_default_grace(bench):
-    for words, ttl_ms in (([], 35000), (["--grace", "0"], 30000)):
+    for words, ttl_ms in (([], 35000), (["--grace", "2s"], 32000)):
         p = bench.listener(*words, bench.a.path("default"))
         with open(bench.b.path(".holdfast/sessions")) as f:
             check(f"ttl_ms={ttl_ms} " in f.read(), f"no session with a TTL of {ttl_ms} ms for {words}")

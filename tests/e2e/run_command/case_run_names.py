@@ -125,7 +125,7 @@ def path_on_a_missing_mount_is_refused(bench):
 
 def command_dies_with_a_killed_run(bench):
     """After kill -9 of run, its command is dead before the lock is granted again."""
-    held = bench.listener("--ttl", "3s", "--grace", "0", "killed")
+    held = bench.listener("--ttl", "3s", "--grace", "1s", "killed")
     held.kill()
     bench.code(0, "killed", "--", "true")
     check(state(held.command) in ("gone", "Z"), "the lock was granted while the command was running")

@@ -109,7 +109,7 @@ def stale_variable_is_ignored(bench):
     outer = bench.start("--kill-after-loss", "CONT", "--grace", "1h", job, "--", "sh", "-c",
                         'echo; read line; "$@"', "sh", *inner)
     equal(outer.stdout.readline(), "\n", "the outer command's first line")
-    bench.cluster.cli("break", "left", "--token", bench.show("left")["holds"][0]["token"])
+    bench.cluster.cli("break", "--now", "left", "--token", bench.show("left")["holds"][0]["token"])
     check("SIGCONT" in outer.stderr.readline(), "the outer run does not report the loss")
     out, err = outer.communicate("\n", SECONDS)
     equal((outer.returncode, out), (79, "ran\n"), f"below one that has lost its lock: {err}")

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A skipped `holdfast run --quiet` prints nothing, but one whose command starts still prints its warnings."""
+"""`holdfast run --quiet` prints warnings only if its command starts, and always prints a refusal."""
 # seconds: 3
 # sanitized: no
 import subprocess
@@ -8,35 +8,28 @@ from case_run import SECONDS
 from cluster import Test, check, equal, run_case
 from run_as_user import NameBench
 
-# A part of each warning, and the commands that cause it in a mount namespace.
-FAULTS = {
-    "MemoryMax=": "mount -t tmpfs tmpfs /sys/fs/cgroup && echo 1000000 >/sys/fs/cgroup/memory.high && "
-                  "echo 0::/job >/sys/fs/cgroup/own && mount --bind /sys/fs/cgroup/own /proc/$$/cgroup",
-    "/proc is missing": "mount -t tmpfs tmpfs /proc",
-}
+THROTTLE = ("mount -t tmpfs tmpfs /sys/fs/cgroup && echo 1000000 >/sys/fs/cgroup/memory.high && "
+            "echo 0::/job >/sys/fs/cgroup/own && mount --bind /sys/fs/cgroup/own /proc/$$/cgroup")
 
 
 def main(t: Test) -> None:
+    def run(name, namespaces, setup):
+        return subprocess.run(["unshare", *namespaces.split(), "sh", "-c", f'{setup} && exec "$@"', "sh",
+                               *bench.argv("--wait", "0", "--quiet", name, "--", "echo", "ran")],
+                              capture_output=True, text=True, timeout=SECONDS, check=False)
+
     t.need_root()
     bench = NameBench(t, tls=True)
     held = bench.listener("busy")
-    for warning, fault in FAULTS.items():
-        for name, status in ("busy", 75), ("free", 0):
-            done = subprocess.run(["unshare", "-m", "sh", "-c", f'{fault} && exec "$@"', "sh",
-                                   *bench.argv("--wait", "0", "--quiet", name, "--", "true")],
-                                  capture_output=True, text=True, timeout=SECONDS, check=False)
-            equal(done.returncode, status, f"exit status for {name} ({done.stderr})")
-            check(warning in done.stderr if status == 0 else done.stderr == "", f"{name} printed {done.stderr!r}")
+    done = run("busy", "-m", THROTTLE)
+    equal((done.returncode, done.stderr), (75, ""), "a skipped run")
+    done = run("free", "-m", THROTTLE)
+    check(done.stdout == "ran\n" and "MemoryMax=" in done.stderr, f"a throttled run: {done}")
+    for namespaces, setup in ("-m", "mount -t tmpfs tmpfs /proc"), ("--pid --fork", "true"):
+        done = run("free", namespaces, setup)
+        check((done.returncode, done.stdout) == (71, "") and "mount /proc" in done.stderr, f"without /proc: {done}")
     bench.end(held)
-
-    name = ".wait=1s/job"
-    argv = bench.argv("--wait", "0", "--quiet", name, "--", "true")
-    done = subprocess.run(argv, capture_output=True, text=True, timeout=SECONDS, check=False)
-    check(done.returncode == 0 and done.stderr.count("lock of its own") == 1, f"a run of {name}: {done}")
-    held = bench.listener(name)
-    done = subprocess.run(argv, capture_output=True, text=True, timeout=SECONDS, check=False)
-    equal((done.returncode, done.stderr), (75, ""), f"a skipped run of {name}")
-    bench.end(held)
+    bench.refused(2, "lock of its own", "--quiet", ".wait=1s/job")
 
 
 if __name__ == "__main__":
