@@ -17,6 +17,8 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#define HELLO_WAIT_MS 200 /* How long to wait for the cluster's feature level. */
+
 static int fail_path_with_cluster(const char *word, bool on_mount)
 {
     if (on_mount)
@@ -153,5 +155,23 @@ int run_resolve_arguments(struct run *r)
     free(r->cli->cluster);
     r->cli->cluster = xstrdup(r->places[0].cluster);
     cli_use_mount(r->cli, r->places[0].root);
+    return EXIT_DONE;
+}
+
+/* A lease hides the link, so it is checked before the request.  A session's lock is checked after its
+ * grant, because waiting for the level would keep the request from accompanying the session's opening. */
+int run_refuse_links(struct run *r)
+{
+    bool is_granted = r->grant.n > 0;
+    if (r->by_name || run_uses_leases(r) == is_granted)
+        return EXIT_DONE;
+    for (unsigned ms = 0; ms < HELLO_WAIT_MS && client_level(r->cli->client) == 0; ms++)
+        cli_sleep(r->cli, 1);
+    if (client_level(r->cli->client) >= LOCK_LEVEL_STOPS)
+        return EXIT_DONE;
+    for (unsigned i = 0; i < (is_granted ? r->grant.n : r->n_words); i++) {
+        unsigned word = is_granted ? r->grant.index[i] : i;
+        RETURN_IF_FAILED(place_refuse_link(r->words[word], &r->places[word], !is_granted));
+    }
     return EXIT_DONE;
 }

@@ -372,5 +372,3 @@ void descendants_kill_children(const struct descendants *d)
     for (long pid; (pid = strtol(at, &at, 10)) > 0 && *at == ' ';)
         (void)kill((pid_t)pid, SIGKILL);
 }
-
-/* ---- Unresponsive processes ------------------------------------------------------------------ */

@@ -282,7 +282,19 @@ static int check_access(const char *argument, const struct place *p)
     return cli_fail_mount(p->root);
 }
 
-int place_refuse_link(const char *argument, const struct place *p)
+/* A link that is itself a lock has a report. */
+static bool is_lock(const struct place *p)
+{
+    AUTO_FREE char *report = xasprintf("%s/" LOCK_COMPONENT_RESERVED "/locks/%s", p->root, p->path);
+    char first;
+    int fd = open(report, O_RDONLY | O_CLOEXEC);
+    bool has_report = fd < 0 || read(fd, &first, 1) != 0;
+    if (fd >= 0)
+        (void)close(fd);
+    return has_report;
+}
+
+int place_refuse_link(const char *argument, const struct place *p, bool may_be_lock)
 {
     AUTO_FREE char *file = p->root != NULL ? place_join(p->root, p->path + p->above) : NULL;
     if (file == NULL || lock_name_is_tree(bytes_str(p->path)))
@@ -294,6 +306,8 @@ int place_refuse_link(const char *argument, const struct place *p)
     while (n < 0 && cli_wait_retries_call(file));
     if (n < 0)
         return errno == ETIMEDOUT ? cli_fail_mount(p->root) : EXIT_DONE;
+    if (may_be_lock && is_lock(p))
+        return EXIT_DONE;
     return cli_fail(EXIT_REFUSED,
                     "%s is a symbolic link, whose lock would not exclude the users of its target; "
                     "lock the target, %.*s",

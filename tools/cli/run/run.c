@@ -120,9 +120,20 @@ void run_lose(struct run *r, const char *why)
     report_signal(r, event, loss_signal(r));
 }
 
+static void on_queued(uv_timer_t *timer)
+{
+    struct run *r = timer->data;
+    if (!r->decided || r->outcome.code != LOCK_OK)
+        run_guard_wait(r);
+}
+
 static void on_session(void *arg, enum client_session_event event)
 {
     struct run *r = arg;
+    /* A grant that comes with the session is reported after this event. */
+    if (event == CLIENT_SESSION_OPENED && !r->held &&
+        (!r->lock->wait_given || r->lock->wait_ms > 0))
+        (void)uv_timer_start(&r->queued, on_queued, 0, 0); /* Cannot fail. */
     if (event == CLIENT_SESSION_ENDED)
         r->n_ended++;
     if (run_uses_leases(r)) /* Leases outlive the session. */
@@ -471,7 +482,11 @@ static int hold_and_run_it(struct run *r)
     if (code == EXIT_DONE)
         code = run_check_nested(r);
     if (code == EXIT_DONE)
+        code = run_refuse_links(r);
+    if (code == EXIT_DONE)
         code = run_acquire(r);
+    (void)uv_timer_stop(&r->queued);
+    run_end_wait_guard(r);
     (void)uv_timer_stop(&r->service);
     if (!r->held)
         return code;
@@ -542,7 +557,8 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
                     .opt = &options->run,
                     .command = options->command,
                     .words = words,
-                    .n_words = (unsigned)n};
+                    .n_words = (unsigned)n,
+                    .wait_guard_fd = -1};
     const struct child_callbacks callbacks = {on_signal, on_continue, &r, run_keep_locks,
                                               run_free_locks};
     TAILQ_INIT(&r.requests);
@@ -559,8 +575,10 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
         (void)uv_timer_init(&cli->loop, &r.message_timer);
         (void)uv_timer_init(&cli->loop, &r.renew_timer);
         (void)uv_timer_init(&cli->loop, &r.service);
+        (void)uv_timer_init(&cli->loop, &r.queued);
         (void)uv_prepare_init(&cli->loop, &r.publish);
-        r.retry.data = r.message_timer.data = r.renew_timer.data = r.publish.data = &r;
+        r.retry.data = r.queued.data = r.message_timer.data = r.renew_timer.data = r.publish.data =
+            &r;
         r.child.state->command_only = r.opt->command_only;
         r.child.loss_signal = loss_signal(&r);
         cli->own_signals = true;
@@ -577,6 +595,7 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
         code = hold_and_run(&r);
         cli->final_signal = signal_to_die_of(&r, code);
         uv_close((uv_handle_t *)&r.service, NULL);
+        uv_close((uv_handle_t *)&r.queued, NULL);
         uv_close((uv_handle_t *)&r.publish, NULL);
         uv_close((uv_handle_t *)&r.retry, NULL);
         uv_close((uv_handle_t *)&r.message_timer, NULL);

@@ -76,8 +76,9 @@ int place_of_name(const char *name, bool tree, struct place *ret);
 /* Refuse a path that is a symbolic link on the mount.  The cluster would lock the link's own name,
  * whereas flock(1) locks its target, so the two would not exclude each other.
  *
+ * @may_be_lock: accept a link that is itself a lock.
  * Return: EXIT_DONE if it is not a link, or another exit code after printing an error. */
-int place_refuse_link(const char *argument, const struct place *p);
+int place_refuse_link(const char *argument, const struct place *p, bool may_be_lock);
 
 /* Call stat() on a path on a mount, retrying during an outage until --wait is over. */
 int place_stat(const char *path, struct stat *ret);
@@ -331,8 +332,10 @@ struct run {
     uv_timer_t retry; /* Retries the query that checks whether the locks are still held. */
     /* Delays messages about a busy lock or about processes that have not exited. */
     uv_timer_t message_timer;
-    uv_timer_t service;      /* See service_begin_wait(). */
-    uv_prepare_t publish;    /* Tells the guard the deadlines before the loop blocks. */
+    uv_timer_t queued;    /* Calls run_guard_wait() if a new session has not brought the locks. */
+    int wait_guard_fd;    /* The socket to that process, or -1. */
+    uv_timer_t service;   /* See service_begin_wait(). */
+    uv_prepare_t publish; /* Tells the guard the deadlines before the loop blocks. */
     struct boot_timer grace; /* Fires when the grace period ends. */
     struct boot_timer limit; /* Fires at the end of --at-most, and of the grace period after it. */
     bool is_overtime;        /* --at-most has ended. */
@@ -403,6 +406,10 @@ extern const char run_lost_unknown[]; /* Reason for run_lose(): no event has rep
  *
  * Return: EXIT_DONE, or another exit code after printing an error. */
 int run_resolve_arguments(struct run *r);
+
+/* Below LOCK_LEVEL_STOPS, the cluster grants the name of an ordinary symbolic link, so the caller must
+ * refuse it.  Call this after connecting, and again after a grant.  Return: an exit code. */
+int run_refuse_links(struct run *r);
 
 /* ---- nested.c -------------------------------------------------------------------------------- */
 
@@ -510,6 +517,11 @@ void run_hold_deinit(struct run *r);
 /* The callbacks of struct guard_config.  @arg: the struct run. */
 void run_keep_locks(void *arg);
 void run_free_locks(void *arg, int exit_code);
+
+/* Start a process that closes the current session if this one is killed while it waits.  The request
+ * would otherwise be granted, and block the lock until the session expires.  A failure is ignored. */
+void run_guard_wait(struct run *r);
+void run_end_wait_guard(struct run *r); /* Call this before the job starts. */
 
 /* ---- The subcommand -------------------------------------------------------------------------- */
 

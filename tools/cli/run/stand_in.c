@@ -8,6 +8,7 @@
 #include "raftstore/client/session_retry.h"
 
 #include <fcntl.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #define CONNECT_POLL_MS 2
@@ -93,4 +94,43 @@ void run_free_locks(void *arg, int exit_code)
     if (r->may_be_broken || !run_uses_leases(r)) /* Closing a session does not reveal a break. */
         run_confirm_stop(r);
     cli_disconnect(r->cli);
+}
+
+static _Noreturn void guard_wait(struct run *r, int link_fd)
+{
+    char byte;
+    (void)setsid();
+    helper_rename(PROCESS_RUN_GUARD);
+    (void)helper_begin(link_fd); /* All signals stay blocked. */
+    detach_streams();
+    if (recv(link_fd, &byte, 1, 0) == 0 && stand_in(r, true) && wait_for_leader(r->cli)) {
+        if (run_uses_leases(r)) { /* A lease that was just granted would outlive the session. */
+            run_abandon_owner(r);
+            (void)cli_settle(r->cli);
+        }
+        cli_disconnect(r->cli);
+    }
+    _exit(0);
+}
+
+void run_guard_wait(struct run *r)
+{
+    int fds[2];
+    run_end_wait_guard(r);
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) < 0)
+        return;
+    if (fork() == 0)
+        guard_wait(r, fds[0]);
+    (void)close(fds[0]);
+    r->wait_guard_fd = fds[1];
+}
+
+void run_end_wait_guard(struct run *r)
+{
+    if (r->wait_guard_fd < 0)
+        return;
+    /* The byte tells that process that this one lives.  The call fails only if it has exited. */
+    (void)send(r->wait_guard_fd, "", 1, MSG_NOSIGNAL);
+    (void)close(r->wait_guard_fd);
+    r->wait_guard_fd = -1;
 }

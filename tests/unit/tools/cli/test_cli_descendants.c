@@ -105,3 +105,60 @@ TEST(stopped_process_receives_the_loss_signal)
     reap_all(&d);
     descendants_deinit(&d);
 }
+
+static rlim_t set_descriptor_limit(rlim_t n)
+{
+    struct rlimit limit;
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){n, limit.rlim_max}), 0);
+    return limit.rlim_cur;
+}
+
+TEST(descendants_are_stopped_without_a_free_descriptor)
+{
+    struct descendants d;
+    int status;
+    descendants_init(&d);
+    pid_t pid = start("echo; exec sleep 1000");
+    int first_free = dup(STDOUT_FILENO);
+    (void)close(first_free);
+    rlim_t old = set_descriptor_limit((rlim_t)first_free);
+    descendants_stop(&d, SIGKILL, 0, true);
+    (void)set_descriptor_limit(old);
+    (void)kill(pid, SIGTERM);
+    assert_int_equal(waitpid(pid, &status, 0), pid);
+    assert_int_equal(WTERMSIG(status), SIGKILL);
+    descendants_deinit(&d);
+}
+
+TEST(unreadable_proc_is_not_an_exit)
+{
+    struct descendants d;
+    sigset_t set, old_set;
+    pid_t earlier_child = start("echo; exec sleep 1000");
+    descendants_init(&d);
+    (void)sigemptyset(&set);
+    (void)sigaddset(&set, SIGCHLD);
+    assert_int_equal(sigprocmask(SIG_BLOCK, &set, &old_set), 0);
+    rlim_t old = set_descriptor_limit(0);
+    bool are_left = descendants_are_left(&d);
+    (void)set_descriptor_limit(old);
+    /* The signal makes the caller check again. */
+    int number = sigtimedwait(&set, NULL, &(struct timespec){.tv_sec = are_left ? 60 : 0});
+    bool are_left_later = descendants_are_left(&d);
+    assert_int_equal(sigprocmask(SIG_SETMASK, &old_set, NULL), 0);
+    assert_int_equal(kill(earlier_child, SIGKILL), 0);
+    reap_all(&d);
+    descendants_deinit(&d);
+    assert_true(are_left);
+    assert_int_equal(number, SIGCHLD);
+    assert_false(are_left_later);
+}
+
+static int become_subreaper(void **state)
+{
+    (void)state;
+    return prctl(PR_SET_CHILD_SUBREAPER, 1);
+}
+
+TEST_GROUP_FIXTURES(become_subreaper, NULL);
