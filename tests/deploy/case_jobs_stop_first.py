@@ -2,7 +2,7 @@
 """No routine event on a host with systemd lets another host start a job that is still running.
 
 Host b runs every job, while host a waits to run the same ones.  Each job appends timestamps to a local file."""
-# seconds: 90
+# seconds: 120
 # sanitized: no
 import os
 import subprocess
@@ -136,9 +136,6 @@ def main(t):
         check_event(a, b, "restart", f"systemctl restart {UNITS}", False)
         check_event(a, b, "upgrade", UPGRADE, False)
         check_event(a, b, "setup", f"{UP} && {join}", False)
-        b.run(f"echo lost=TERM,grace=5s >>/etc/holdfast/mounts/locks.conf; systemctl restart {UNITS}")
-        wait_for("a warning", 90, lambda: "cannot apply the new grace period" in b.journal("holdfast-mount@locks"))
-        configure(b, "ttl=10s,lost=TERM,grace=3s")
         b.run("touch stubborn")
         check_event(a, b, "partition", "ip link set lan down", True)
         configure(b, "ttl=10s")

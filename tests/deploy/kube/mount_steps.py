@@ -39,8 +39,8 @@ def standby_of_a_deployment_takes_over_after_the_leader():
 
 
 def run_without_the_socket_names_the_way_with_files():
-    text = in_worker("holdfast run --timeout 2s job -- true").stdout
-    assert "/locks/.wait=" in text and "the file /locks/job" in text, text
+    assert "/locks/.wait=" in (text := in_worker("holdfast run --timeout 2s /locks/job -- true").stdout), text
+    assert "the file /locks/job" in (text := in_worker("holdfast run job -- true").stdout), text
 
 
 def bad_update_of_the_mounts_stops_at_the_first_host():

@@ -40,6 +40,26 @@ def test_status_is_79_if_and_only_if_the_lock_was_broken_during_a_partition():
         check_all(check, itertools.product(("", "--shared", "--at-least 1h", "--at-least 100ms"), (False, True)))
 
 
+def test_missed_break_is_confirmed_when_the_job_has_exited():
+    def check(options, exits_first):
+        _, host = race.hosts()
+        name = host.lock_name("job")
+        run, pid = start(race, name, "--ttl", "10m", *options.split())
+        with race.client() as client:
+            client.open_session()
+            (token,) = client.tokens(name)
+            assert client.command("break", [name], f8=token)["code"] == "ok"
+            assert client.tokens(name) not in ([], [token]), "the lock does not wait for its holder"
+        if exits_first:
+            end_command(run, pid)
+        race.gate.reconnect()
+        assert run.wait(60) == 79, run.stderr.read()
+        subprocess.run(["flock", "--nonblock", host.path("job"), "true"], check=True, timeout=60)
+
+    with racing() as race:
+        check_all(check, itertools.product(("", "--at-least 1h"), (False, True)))
+
+
 def test_lost_response_to_the_release_is_no_loss():
     with racing() as race:
         _, host = race.hosts()

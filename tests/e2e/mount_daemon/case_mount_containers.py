@@ -45,7 +45,9 @@ def name_in_a_subdirectory_gets_a_warning(t, mount):
                                        (volume, "team/third", False), (mount.dir, "fourth", False)):
             done = subprocess.run([t.program("holdfast"), *command.format(name).split()], text=True,
                                   capture_output=True, env=dict(os.environ, HOLDFAST_MOUNT=directory))
-            equal((done.stderr.count("warning"), f"{volume}/job" in done.stderr), (warns, warns), f"warnings of {done}")
+            refuses = warns and command.startswith(("run", "acquire"))
+            equal((done.returncode == 2, done.stderr.count("warning"), f"{volume}/job" in done.stderr),
+                  (refuses, warns and not refuses, warns), f"the refusal and warnings of {done}")
 
 
 def last_container_ends_the_jobs_of_run(t, cluster):

@@ -160,7 +160,7 @@ def process_1_reaps_while_it_waits_and_obeys_its_command(site):
     container = ["unshare", "--pid", "--fork", "--mount-proc", "sh", "-c", 'sleep 600 & exec "$@"', "sh"]
     run = site.start("", "sh", "-c", "kill 1; exec sleep 600", prefix=container)
     wait_for(lambda: site.mount.read("job")["waiters"] == "1")
-    _, orphan = descendants(run.pid)
+    orphan, = (pid for pid in descendants(run.pid) if status_of(pid)["Name"] == "sleep")
     os.kill(orphan, signal.SIGKILL)
     wait_for("the orphan to be reaped", SECONDS, lambda: not Path(f"/proc/{orphan}").exists())
     site.finish(holder, 0)

@@ -1,11 +1,12 @@
 #!/usr/bin/python3
 """holdfast run frees its locks when its job is dead, and never sooner: after a kill, a break or an interruption."""
-# seconds: 15
+# seconds: 30
 # sanitized: no
 import json
 import os
 import signal
 import subprocess
+from pathlib import Path
 
 from case_run import SECONDS, state
 from cluster import check, equal, run_case, wait_for
@@ -58,6 +59,18 @@ def kill_frees_the_locks(bench, prefix):
                 bench.wait_free(name + "-2")
             check(state(p.command) in ("gone", "Z"), f"{name}: the command still runs")
             wait_for(f"the failure of {name} in the history", SECONDS, lambda: failures(bench, name))
+
+
+def killed_waiter_leaves_the_queue(bench, name):
+    held = bench.listener(name)
+    for words in (), LEAST:
+        p = bench.start(*NEVER, *words, name, "--", "true")
+        bench.wait_waiters(name, 1)
+        wait_for("the guard", SECONDS, Path(f"/proc/{p.pid}/task/{p.pid}/children").read_text)
+        p.kill()
+        p.wait(SECONDS)
+        bench.wait_waiters(name, 0)
+    bench.end(held)
 
 
 def break_waits_for_the_job(bench, prefix):
@@ -120,6 +133,7 @@ def main(t):
         break_waits_for_the_job(bench, route)
     for route, bench.variables in routes.items():
         kill_frees_the_locks(bench, route)
+        killed_waiter_leaves_the_queue(bench, route)
     default_times(bench)
     break_of_an_unused_grant_is_confirmed(bench)
     only_a_finished_job_can_be_released(bench)
