@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """`cluster create` and `join` protect by default, and only --no-protect turns that off."""
-# seconds: 20
+# seconds: 25
 # sanitized: no
 import json
 
@@ -18,7 +18,7 @@ def expect_protect(op: Operator, host: str, expected: bool) -> None:
     session = op.type(host, "flock /locks/probe grep own=yes /locks/.holdfast/sessions")
     # The TTL in the cluster includes the grace period.
     check(f"ttl_ms={50000 if expected else 10000}" in session, f"the session of {host} has the wrong TTL: {session}")
-    equal("noprotect" in op.type(host, "holdfast status || true"), not expected, f"the status of {host} names noprotect")
+    equal("noprotect" in op.type(host, "holdfast status || true"), not expected, f"noprotect in {host}'s status")
 
 
 def changes(op: Operator, host: str, command: str) -> bool:
@@ -61,6 +61,12 @@ def running_mount_changes_only_when_idle(op: Operator) -> None:
         op.type("web2", f"grep -x 'ttl 2m' {CONFIG}")
 
 
+def renewed_lease_delays_leaving(op: Operator) -> None:
+    """The lease makes the mount busy, but only until it is released."""
+    op.type("web2", "cd /; set -C; echo keep >/locks/kept && ! umount /locks && ! holdfast cluster leave && "
+                    "rm /locks/kept && holdfast cluster leave && ! mountpoint /locks")
+
+
 def other_hosts_do_not_inherit_the_opt_out(op: Operator) -> None:
     created = op.type("c", "holdfast cluster create --no-protect")
     check("keep running" in created, created)
@@ -77,6 +83,7 @@ def main(t: Test) -> None:
         every_host_protects_by_default(op)
         conflicting_options_are_rejected(op)
         running_mount_changes_only_when_idle(op)
+        renewed_lease_delays_leaving(op)
         other_hosts_do_not_inherit_the_opt_out(op)
 
 

@@ -110,7 +110,7 @@ class Fleet:
         """A host cannot leave while it holds a lock."""
         if host is self.holder:
             self.holder = next(node for node in self.nodes if node is not host)
-            self.holder.run("holdfast break held --token $(sed -n s/^token=//p /locks/held) && "
+            self.holder.run("holdfast break held --now --token $(sed -n s/^token=//p /locks/held) && "
                             "holdfast acquire /locks/held --ttl 1h --wait 60s")
 
     def replace_node(self):
