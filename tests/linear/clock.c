@@ -2,7 +2,8 @@
  *
  * CLOCKIO_FILE names a file of 64-bit numbers, which a test may change at any time: the offset
  * of the wall clock in ns, and the drift of CLOCK_MONOTONIC and CLOCK_BOOTTIME in parts per million
- * (negative for a slow clock).  An optional third one is the time in ns that all clocks have skipped.
+ * (negative for a slow clock).  An optional third one is the time in ns that all clocks have skipped,
+ * and a fourth the time of a suspend, which only CLOCK_BOOTTIME counts.
  *
  * The file is mapped, so reading a clock costs no system call.  A new drift applies from the current
  * value of the monotonic clocks.  Absolute times for timerfd_settime(2) are converted
@@ -25,6 +26,7 @@ struct control {
     volatile int64_t wall_ns;
     volatile int64_t rate_ppm;
     volatile int64_t skipped_ns;
+    volatile int64_t suspended_ns;
 };
 
 static const struct control *control;
@@ -103,7 +105,8 @@ int clock_gettime(clockid_t clock, struct timespec *t)
     if (rc < 0 || control == NULL)
         return rc;
     if (is_steady(clock))
-        add(t, ahead(true_ns(CLOCK_MONOTONIC)));
+        add(t, ahead(true_ns(CLOCK_MONOTONIC)) +
+                   (clock == CLOCK_BOOTTIME ? control->suspended_ns : 0));
     else if (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE)
         add(t, control->wall_ns + control->skipped_ns);
     return rc;
@@ -139,6 +142,6 @@ int timerfd_settime(int fd, int flags, const struct itimerspec *wanted, struct i
 
     if (control != NULL && (flags & TFD_TIMER_ABSTIME) != 0 &&
         (real.it_value.tv_sec != 0 || real.it_value.tv_nsec != 0))
-        add(&real.it_value, -ahead(true_ns(CLOCK_MONOTONIC)));
+        add(&real.it_value, -ahead(true_ns(CLOCK_MONOTONIC)) - control->suspended_ns);
     return next(fd, flags, &real, old);
 }

@@ -123,7 +123,8 @@ def old_data_rises_immediately(c):
     equal(c.wait_leader().wait_ready()["level"], LOWEST_LEVEL, "the level after the first command")
     late.start()
     c.wait_digests_equal()
-    equal(late.wait_ready()["level"], LOWEST_LEVEL, "the level of the node that started later")
+    # With all nodes connected, a cluster that is younger than --level-wait rises further.
+    check(late.wait_ready()["level"] >= LOWEST_LEVEL, "the node that started later has too low a level")
     c.cli("cluster", "level", "--hold")
     stop(c)
     c.start().wait_digests_equal()

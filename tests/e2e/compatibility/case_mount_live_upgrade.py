@@ -89,8 +89,8 @@ class Installation:
     def install(self, version):
         install(self.versions[version], self.program)
 
-    def mount(self, c, options=OPTIONS, source=None):
-        return Mount(released.with_programs(c, self.directory), self.name, source or c.addresses(), options)
+    def mount(self, c, options=OPTIONS, source=None, mount_class=Mount):
+        return mount_class(released.with_programs(c, self.directory), self.name, source or c.addresses(), options)
 
     def switch(self, m, version):
         def status():
@@ -229,6 +229,8 @@ def locks_survive(t, c, name, source, options):
     """Each version releases locks of the other one, and one holder lives through both switches."""
     installed = Installation(t, name)
     m = installed.mount(c, options, source)
+    if source == "local":  # A young store would raise its feature level immediately, which prevents a rollback.
+        Path(t.directory, "local-data", "level-held").touch()
     lasting = Holder(t, m, f"{name}-lasting")
     for version in ("new", "old"):
         holder = Holder(t, m, f"{name}-before-{version}")
@@ -282,7 +284,7 @@ def check_descriptors_of_fcntl_locks(c, m, other, name, switch):
     for fd in rivals:
         expect_locked(fd, "a lock on the other mount")
     equal([is_lost(fd) for fd in (*carriers, later)], [False] * 4, "lost descriptors after the switch")
-    c.cli("break", f"{name}-shared", "--token", other.token(f"{name}-shared"))
+    c.cli("break", "--now", f"{name}-shared", "--token", other.token(f"{name}-shared"))
     wait_for("the loss", 60, lambda: is_lost(carriers[0]))
     equal([is_lost(fd) for fd in (*carriers, bystander)], [True, True, True, False], "lost descriptors after a break")
     expect_errno(errno.ESTALE, lambda: os.write(carriers[-1], b"stale"), "a write without the lock")
@@ -322,8 +324,14 @@ def check_rename_of_a_locked_name(_, m, other, name, switch):
 
 
 def locks_exclude_another_mount(t, c):
+    class UnprotectedMount(Mount):
+        """The test's own process loses a lock.  With -s, the previous release ignores `noprotect`."""
+
+        def argv(self):
+            return [*super().argv(), "-s", "-o", "noprotect"]
+
     installed = Installation(t, "contended")
-    m = installed.mount(c)
+    m = installed.mount(c, mount_class=UnprotectedMount)
     others = {option: c.mount(option, options=f"{OPTIONS},{option}") for option in ("defaults", "files")}
     for test, option in ((check_descriptors_of_fcntl_locks, "defaults"), (check_queues_of_wait_directories, "defaults"),
                          (check_rename_of_a_locked_name, "files")):
@@ -344,7 +352,7 @@ def option_keep_survives(t, c):
     m = installed.mount(c, f"{OPTIONS},keep")
     held = HoldingProcess(m.path("keep-held"), "lease")
     installed.switch(m, "new")
-    check("replace it with 'autorenew'" in m.process.text(), "the log has no warning about `keep`")
+    check("using=autorenew" in m.process.text(), "the log has no warning about `keep`")
     check_renewing("keep-upgraded")
     replace_daemon(m, m.kill_daemon)
     check_renewing("keep-crashed")

@@ -12,6 +12,7 @@ from gate import COMMAND, QUERY
 from race_steps import break_lease_during_flock
 from races import (CHANGES, EXCL, SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, check_all, handled_signal, outcome,
                    paused_supervisor, populate, racing, snapshot, syscall)
+from signaling_mount import SignalingMount
 
 # seconds: 25
 OPTIONS = None
@@ -92,7 +93,7 @@ def test_later_descriptor_locks_the_name_if_the_lease_ends_during_flock():
 
 def test_creator_learns_of_a_lease_that_ends_during_flock():
     def check(option, name):
-        with racing("ttl=10m,lost=URG," + option) as race:
+        with racing("ttl=10m,lost=URG," + option, option, SignalingMount) as race:
             a, _ = race.hosts()
             signals.clear()
             results = break_lease_during_flock(race, a, name, a.open(name, EXCL))
@@ -123,7 +124,7 @@ def test_holder_is_signalled_if_its_lease_expires_during_its_flock():
     signals = []
     before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
     try:
-        with racing(f"lost=URG,ttl={SHORT_TTL_MS}ms,timeout=60s") as race:
+        with racing(f"lost=URG,ttl={SHORT_TTL_MS}ms,timeout=60s", "", SignalingMount) as race:
             a, _ = race.hosts()
             call = race.gate.start_held(fcntl.flock, a.open("job", EXCL), fcntl.LOCK_EX | fcntl.LOCK_NB)
             assert call.is_alive(), f"flock returned before its command was held: {call.error!r}"
@@ -338,7 +339,7 @@ def break_after_session_timeout(options):
     signals = []
     before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
     try:
-        with racing(f"{options},session_ttl={SHORT_TTL_MS}ms,timeout=60s", "") as race, \
+        with racing(f"{options},session_ttl={SHORT_TTL_MS}ms,timeout=60s", "", SignalingMount) as race, \
                 paused_supervisor(race.mounts[0]):
             a, b = race.hosts()
             b.write("state", b"text")

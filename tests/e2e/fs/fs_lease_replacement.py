@@ -10,6 +10,7 @@ from cluster import wait_for
 from daemon_crash import kill
 from race_steps import break_lease_during_flock
 from races import EXCL, SHORT_TTL_MS, attempt, check_all, outcome, racing, syscall
+from signaling_mount import SignalingMount
 
 # seconds: 35
 OPTIONS = None
@@ -24,7 +25,7 @@ def racing_with_signals(option):
     signals = []
     before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
     try:
-        with racing("ttl=10m,lost=URG," + option, option) as race:
+        with racing("ttl=10m,lost=URG," + option, option, SignalingMount) as race:
             yield race, signals
     finally:
         signal.signal(signal.SIGURG, before)

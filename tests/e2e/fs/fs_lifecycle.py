@@ -13,6 +13,7 @@ import time
 from mountlib import (MOUNTED, NOBODY, RENEWED_TTL_S, Daemon, Helper, Mount, Node, acquire, expiry, fails, free_ports,
                       fuse_for_all, in_child, is_mounted, mounts, need, processes_with, program, say, show, take,
                       wait_expired, wait_renewed, wait_until)
+from shipped_mount import ShippedMount
 
 # seconds: 24
 OPTIONS = None
@@ -92,7 +93,7 @@ def test_store_fails():
     env = dict(os.environ, LD_PRELOAD=program("failio.so"), FAILIO_DIR=data, FAILIO_CALL="sync", FAILIO_AFTER="0",
                FAILIO_FILE=trigger,
                ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0:detect_leaks=0")
-    argv = [program("mount.holdfast"), "local", d, "-f", "-o", "ttl=10m,session_ttl=10m,timeout=60s,lost=TERM,data=" + data]
+    argv = [program("mount.holdfast"), "local", d, "-f", "-o", "ttl=10m,session_ttl=10m,timeout=60s,data=" + data]
     locker = None
 
     def logged():
@@ -194,13 +195,10 @@ def test_without_standard_files():
 
 
 def test_default_ttls():
-    class DefaultMount(Mount):
-        limits = {"timeout": "60s"}
-
-    with DefaultMount() as m:
+    with ShippedMount() as m:
         take(m.path("x"))
         assert show(m.path("x"))["ttl_ms"] == "30000"
-        assert show(m.path(".holdfast", "status"))["session_ttl_ms"] == "10000"
+        assert show(m.path(".holdfast", "status"))["session_ttl_ms"] == "45000"
 
 
 def test_read_only():

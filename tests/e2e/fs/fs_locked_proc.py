@@ -71,7 +71,7 @@ def held_in_exec(job):
 
 
 def lose(job):
-    break_lock(job, "job")
+    job.race.break_lock(job.host, "job")
     job.wait_lost("job")
 
 

@@ -186,8 +186,8 @@ def remove_login(hosts, user):
 def clean_up(c, user, name):
     for line in Path(user.host.mount.path(".holdfast", "sessions")).read_text("utf-8").splitlines():
         if line.endswith(f" user={name}"):
-            c.cli("break", "--session", line.split()[0].removeprefix("session="))
-    done = c.cli("break", "--user", name, "--yes", timeout=600, ok=False)
+            c.cli("break", "--now", "--session", line.split()[0].removeprefix("session="))
+    done = c.cli("break", "--now", "--user", name, "--yes", timeout=600, ok=False)
     check(done.returncode in (0, 66), f"break --user: exit status {done.returncode}: {done.stderr}")
     subprocess.run(["find", user.path(), "-mindepth", "1", "-user", str(user.uid), "-delete"], check=True)
     equal(os.listdir(user.path()), [], "the culprit's names after the cleanup")

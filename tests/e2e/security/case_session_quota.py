@@ -67,7 +67,7 @@ def only_an_administrator_ends_a_session(c, a, audit):
     denied = holdfast(a, 0, "--cluster", c.addresses(), "--tls", c.tls("mount/host-a"), "break", "--session", left[0])
     equal(denied.returncode, 77, f"a certificate without the admin right: {denied.stderr}")
     for session in left:
-        c.cli("break", "--session", session)
+        c.cli("break", "--now", "--session", session)
     equal(c.cli("break", "--session", left[0], ok=False).returncode, 1, "a session that has ended")
     equal(run(a, GREEDY, f"job{GREEDY}-0").returncode, 0, "a job on the lock of an ended session")
     with open(audit, encoding="utf-8") as f:
@@ -77,7 +77,7 @@ def only_an_administrator_ends_a_session(c, a, audit):
 def mount_reports_the_loss_and_recovers(c, a):
     fd = os.open(a.path("held"), os.O_CREAT | os.O_RDWR)
     fcntl.flock(fd, fcntl.LOCK_EX)
-    c.cli("break", "--session", c.cli_json("show", "held")["holds"][0]["session_id"])
+    c.cli("break", "--now", "--session", c.cli_json("show", "held")["holds"][0]["session_id"])
     poller = select.poll()
     poller.register(fd, select.POLLERR)
     check(poller.poll(60000), "the holder is not notified")

@@ -40,8 +40,10 @@ TEST(test_omitted_options_get_their_defaults)
     assert_int_equal(parse("local /locks", true, &o, &sentence), 0);
     assert_string_equal(o.source, "local");
     assert_string_equal(o.dir, "/locks");
-    assert_true(o.is_local && o.allow_other && !o.foreground && !o.release_async && !o.keep);
-    assert_true(o.ttl_ms == 30000 && o.session_ttl_ms == 10000 && o.timeout_ms == 10000);
+    assert_true(o.is_local && o.allow_other && !o.foreground && !o.keep);
+    assert_true(o.ttl_ms == 30000 && o.session_ttl_ms == 45000 && o.timeout_ms == 10000);
+    assert_true(o.lost_signal == SIGTERM && o.grace_ms == 5000 && o.lost_only_renewed);
+    assert_true(o.kept_ttl_ms == 60000 && o.protects_by_default);
     options_deinit(&o);
     assert_int_equal(parse("a:1,b:2 x", false, &o, &sentence), 0);
     assert_true(!o.is_local && !o.allow_other);
@@ -51,8 +53,8 @@ TEST(test_omitted_options_get_their_defaults)
 TEST(test_protect_sets_only_defaults)
 {
     static const char *const overridden[] = {
-        "local /m -o protect,lost=HUP,grace=0,lost_scope=all,session_ttl=10s,ttl=30s",
-        "local /m -o lost=HUP,grace=0,lost_scope=all,session_ttl=10s,ttl=30s,files -o protect",
+        "local /m -o protect,lost=HUP,grace=1s,lost_scope=all,session_ttl=10s,ttl=30s",
+        "local /m -o lost=HUP,grace=1s,lost_scope=all,session_ttl=10s,ttl=30s,files -o protect",
     };
     struct options o;
     char *message;
@@ -66,10 +68,25 @@ TEST(test_protect_sets_only_defaults)
     options_deinit(&o);
     for (size_t i = 0; i < sizeof overridden / sizeof overridden[0]; i++) {
         assert_int_equal(parse(overridden[i], true, &o, &message), 0);
-        assert_true(o.lost_signal == SIGHUP && o.grace_ms == 0 && !o.lost_only_renewed);
+        assert_true(o.lost_signal == SIGHUP && o.grace_ms == 1000 && !o.lost_only_renewed);
         assert_true(o.session_ttl_ms == 10000 && o.ttl_ms == 30000 && o.kept_ttl_ms == 0);
         options_deinit(&o);
     }
+}
+
+TEST(test_the_later_of_protect_and_noprotect_applies)
+{
+    struct options o;
+    char *message;
+    assert_int_equal(parse("local /m -o protect,autorenew -o noprotect", true, &o, &message), 0);
+    assert_true(o.is_unprotected && o.lost_signal == 0 && o.grace_ms == 0 &&
+                !o.protects_by_default);
+    assert_true(o.session_ttl_ms == 10000 && o.ttl_ms == 30000 && o.kept_ttl_ms == 0);
+    assert_true(o.n_settings == 2 && strcmp(o.settings[1].name, "noprotect") == 0);
+    options_deinit(&o);
+    assert_int_equal(parse("local /m -o noprotect,lost=HUP,protect", true, &o, &message), 0);
+    assert_true(!o.is_unprotected && o.lost_signal == SIGHUP && o.lost_only_renewed);
+    options_deinit(&o);
 }
 
 TEST(test_arguments_from_mount_are_parsed)
@@ -86,11 +103,11 @@ TEST(test_arguments_from_mount_are_parsed)
     options_deinit(&o);
     assert_int_equal(
         parse(
-            "-f -ottl=1500ms,timeout=2,session_ttl=1m,dircache=0,dirwatch -o release=async,host=h1 "
+            "-f -ottl=1500ms,timeout=2,session_ttl=1m,dircache=0,dirwatch -o release=sync,host=h1 "
             "local m -o data=/d,noallow_other,log=/l,log_level=warn -t fuse.holdfast",
             true, &o, &sentence),
         0);
-    assert_true(o.foreground && o.release_async && !o.allow_other);
+    assert_true(o.foreground && !o.allow_other);
     assert_true(o.ttl_ms == 1500 && o.timeout_ms == 2000 && o.session_ttl_ms == 60000);
     assert_true(o.dirwatch && o.dircache_ms == 0 && o.log_level == LOG_LEVEL_WARN);
     assert_string_equal(o.host, "h1");
@@ -104,13 +121,13 @@ TEST(test_arguments_from_mount_are_parsed)
     assert_int_equal(parse("local /m -s -o unheard_of,other=1", true, &o, &sentence), 0);
     options_deinit(&o);
     assert_int_equal(parse("local /m -o lost=SIGTERM", true, &o, &sentence), 0);
-    assert_true(o.lost_signal == SIGTERM && !o.lost_freeze && o.grace_ms == 0);
+    assert_true(o.lost_signal == SIGTERM && o.grace_ms == 5000 && !o.lost_only_renewed);
     options_deinit(&o);
     assert_int_equal(parse("local /m -o grace=5s,lost=TERM", true, &o, &sentence), 0);
     assert_int_equal(o.grace_ms, 5000);
     options_deinit(&o);
-    assert_int_equal(parse("local /m -o lost=USR1,lost=freeze", true, &o, &sentence), 0);
-    assert_true(o.lost_signal == 0 && o.lost_freeze);
+    assert_int_equal(parse("local /m -o lost=USR1,lost=HUP", true, &o, &sentence), 0);
+    assert_true(o.lost_signal == SIGHUP && !o.protects_by_default);
     options_deinit(&o);
     assert_int_equal(parse("--help", true, &o, &sentence), 0);
     assert_true(o.help);
@@ -159,8 +176,13 @@ TEST(test_invalid_options_are_rejected)
         {"local /m -o log_level=loud", "log_level"},
         {"local /m -o lost=", "lost"},
         {"local /m -o lost=NOSUCH", "lost"},
-        {"local /m -o grace=5s", "lost="},
-        {"local /m -o lost_scope=renewed", "lost="},
+        {"local /m -o noprotect,grace=5s", "noprotect"},
+        {"local /m -o lost=TERM,noprotect", "noprotect"},
+        {"local /m -o protect,lost_scope=all,noprotect", "noprotect"},
+        {"local /m -s -o release=async", "release=sync"},
+        {"local /m -s -o lost=freeze", "lost=TERM"},
+        {"local /m -s -o grace=0", "noprotect"},
+        {"local /m -o lost=TERM,grace=0ms", "grace=5s"},
         {"local /m -o lost=TERM,lost_scope=kept", "renewed"},
         {"local /m -o lost=TERM,grace=25h", "grace"},
         {"local /m -o host=a/b", "host"},
@@ -299,7 +321,7 @@ TEST(test_flags_differ_when_invoked_by_mount)
     char *words[] = {"mount.holdfast", "a:1", "/m", "-f", "-o", "rw", NULL}, *sentence;
     struct options o;
     assert_int_equal(options_parse(6, words, true, false, NULL, &o, &sentence), 0);
-    assert_true(o.foreground && !o.fake && !o.background && o.guard == GUARD_NONE);
+    assert_true(o.foreground && !o.fake && !o.background && o.guard == GUARD_LASTING);
     options_deinit(&o);
     assert_int_equal(options_parse(6, words, true, true, NULL, &o, &sentence), 0);
     assert_true(!o.foreground && o.fake && o.background && o.guard == GUARD_LASTING);
@@ -317,13 +339,13 @@ TEST(test_flags_differ_when_invoked_by_mount)
     options_deinit(&o);
 }
 
-TEST(test_inherited_mount_reads_keep_as_autorenew)
+TEST(test_inherited_mount_replaces_removed_options)
 {
-    char line[] = "local /m -o keep", *words[32], *message;
+    char line[] = "local /m -o keep,lost=freeze,grace=0,release=async", *words[32], *message;
     struct options o;
     int n = split(line, words);
     assert_int_equal(options_parse_inherited(n, words, true, false, NULL, &o, &message), 0);
-    assert_true(o.keep);
+    assert_true(o.keep && o.lost_signal == SIGTERM && o.grace_ms == 5000 && !o.protects_by_default);
     options_deinit(&o);
 }
 

@@ -175,7 +175,8 @@ TEST(other_operations_are_denied)
     ProtobufCBinaryData path;
     for (uint32_t op = 0; op < 40; op++) {
         Hf__Command c = acquire(&path, "x", "me");
-        bool offered = op >= LOCK_OP_SESSION_OPEN && op <= LOCK_OP_NOTE;
+        bool offered =
+            (op >= LOCK_OP_SESSION_OPEN && op <= LOCK_OP_NOTE) || op == LOCK_OP_CONFIRM_STOP;
         c.op = op;
         if (proxy_allows_command(&c, &why) != offered)
             fail_msg("%s", lock_op_name(op));
