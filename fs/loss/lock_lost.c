@@ -79,7 +79,7 @@ static struct loss_cause session_loss_cause(const struct fs *fs)
 /* Signal the jobs of a lost session.  This precedes all other work, since the next grant is near. */
 static void signal_session(struct fs *fs)
 {
-    if (!job_signal_applies(fs, NULL) || fs->lock_files == NULL)
+    if (fs->lock_files == NULL || !job_signal_applies(fs, NULL))
         return;
     struct stop_plan plan = job_signal_plan(fs, NULL, session_loss_cause(fs).reason);
     bool has_ended = client_info(fs->client).session_id == 0;
