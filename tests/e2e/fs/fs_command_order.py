@@ -93,19 +93,13 @@ def test_later_descriptor_locks_the_name_if_the_lease_ends_during_flock():
 
 def test_creator_learns_of_a_lease_that_ends_during_flock():
     def check(option, name):
-        with racing("ttl=10m,lost=URG," + option, option, SignalingMount) as race:
+        with racing("ttl=10m," + option) as race:
             a, _ = race.hosts()
-            signals.clear()
             results = break_lease_during_flock(race, a, name, a.open(name, EXCL))
             assert results == ("EAGAIN" if option == "files" else "ESTALE", "ESTALE", "ESTALE"), results
-            wait_until(lambda: signals)
+            wait_until(lambda: 'lost" path=' in a.mount.process.text())
 
-    signals = []
-    before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
-    try:
-        check_all(check, itertools.product(("defaults", "files"), ("job", ".holdfast")))
-    finally:
-        signal.signal(signal.SIGURG, before)
+    check_all(check, itertools.product(("defaults", "files"), ("job", ".holdfast")))
 
 
 def test_lease_is_lost_if_its_flock_times_out():

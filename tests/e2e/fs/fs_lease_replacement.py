@@ -4,13 +4,13 @@ import ctypes
 import fcntl
 import itertools
 import os
-import signal
 
 from cluster import wait_for
 from daemon_crash import kill
 from race_steps import break_lease_during_flock
-from races import EXCL, SHORT_TTL_MS, attempt, check_all, outcome, racing, syscall
-from signaling_mount import SignalingMount
+from races import COMMAND, EXCL, SHORT_TTL_MS, attempt, check_all, outcome, racing, syscall
+from shipped_mount import ShippedMount
+from stopping_jobs import Job
 
 # seconds: 35
 OPTIONS = None
@@ -20,21 +20,16 @@ LEASES = tuple(itertools.product(("defaults", "files"), ("job", ".holdfast")))
 
 
 @contextlib.contextmanager
-def racing_with_signals(option):
-    """Yield a Race, and the list of the loss signals that its gated mount has sent."""
-    signals = []
-    before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
-    try:
-        with racing("ttl=10m,lost=URG," + option, option, SignalingMount) as race:
-            yield race, signals
-    finally:
-        signal.signal(signal.SIGURG, before)
+def racing_with_losses(option):
+    """Yield a Race, and a function that returns whether its gated mount has reported a loss."""
+    with racing("ttl=10m," + option, option) as race:
+        yield race, lambda: 'lost" path=' in race.mounts[0].process.text()
 
 
 def test_lock_replaces_a_live_lease():
     def check(lease, operation):
         option, name = lease
-        with racing_with_signals(option) as (race, signals):
+        with racing_with_losses(option) as (race, has_loss):
             a, b = race.hosts()
             fd = a.open(name, EXCL)
             assert (attempt(fcntl.flock, fd, operation), attempt(os.fsync, fd)) == ("ok", "ok")
@@ -42,26 +37,43 @@ def test_lock_replaces_a_live_lease():
             assert attempt(fcntl.flock, rival, TRY_LOCK) == "EAGAIN"
             fcntl.flock(fd, fcntl.LOCK_UN)
             assert attempt(fcntl.flock, rival, TRY_LOCK) == "ok"
-            assert not signals
+            assert not has_loss()
 
     check_all(check, itertools.product(LEASES, (TRY_LOCK, fcntl.LOCK_EX)))
 
 
 def test_creator_learns_of_a_break_during_flock():
     def check(option, name):
-        with racing_with_signals(option) as (race, signals):
+        with racing_with_losses(option) as (race, has_loss):
             a, b = race.hosts()
             results = break_lease_during_flock(race, a, name, a.open(name, EXCL))
             assert results == ("EAGAIN" if option == "files" else "ESTALE", "ESTALE", "ESTALE"), results
-            wait_for(lambda: signals)
+            wait_for(has_loss)
             wait_for(lambda: attempt(b.open, name, EXCL) == "ok")
+
+    check_all(check, LEASES)
+
+
+def test_job_is_stopped_if_its_lease_is_broken_during_flock():
+    code = ("fd = os.open(path({!r}), os.O_CREAT | os.O_EXCL | os.O_RDWR); await_signal('idle', signal.SIGUSR1)\n"
+            "try: fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)\nfinally: stay('holder')")
+
+    def check(option, name):
+        with racing("lost=TERM," + option, option, ShippedMount) as race, Job(race, code.format(name)) as job:
+            job.pid("idle")
+            race.gate.hold(COMMAND)
+            job.proceed()
+            wait_for(race.gate.held_requests)
+            race.break_lock(job.host, name)
+            race.gate.release()
+            job.wait_signaled("idle")
 
     check_all(check, LEASES)
 
 
 def test_creator_does_not_share_the_name_with_its_successor():
     def check(option, name):
-        with racing_with_signals(option) as (race, signals):
+        with racing_with_losses(option) as (race, has_loss):
             a, b = race.hosts()
             fd = a.open(name, EXCL)
             thread = race.gate.start_held(fcntl.flock, fd, TRY_LOCK)
@@ -70,7 +82,7 @@ def test_creator_does_not_share_the_name_with_its_successor():
             b.open(name, EXCL)
             race.gate.deliver()
             assert outcome(thread) in ("ESTALE", "EAGAIN"), outcome(thread)
-            wait_for(lambda: signals)
+            wait_for(has_loss)
             assert attempt(os.fsync, fd) == "ESTALE"
 
     check_all(check, LEASES)
@@ -98,14 +110,14 @@ def test_refused_call_does_not_revive_a_lease_that_another_client_has_released()
         return a.rename, "job", "published"
 
     def check(call, loses_event):
-        with racing_with_signals("files") as (race, signals):
+        with racing_with_losses("files") as (race, has_loss):
             a, b = race.hosts()
             fd = a.open("job", EXCL)
             thread = race.gate.start_held(*call(a, fd))
             take_over(race, b, "job", loses_event)
             race.gate.deliver()
             assert outcome(thread) != "ok"
-            wait_for(lambda: signals)
+            wait_for(has_loss)
             assert attempt(os.fsync, fd) == "ESTALE"
 
     check_all(check, itertools.product((chmod, rename), (False, True)))
@@ -114,7 +126,7 @@ def test_refused_call_does_not_revive_a_lease_that_another_client_has_released()
 def test_creator_does_not_wait_behind_its_successor():
     def check(lease, fault):
         option, name = lease
-        with racing_with_signals(option) as (race, signals):
+        with racing_with_losses(option) as (race, has_loss):
             a, b = race.hosts()
             fd = a.open(name, EXCL)
             thread = race.gate.start_held(fcntl.flock, fd, fcntl.LOCK_EX)
@@ -122,7 +134,7 @@ def test_creator_does_not_wait_behind_its_successor():
             if fault == "crash":
                 kill(race.mounts[0])
             race.gate.deliver()
-            wait_for(lambda: signals)
+            wait_for(has_loss)
             assert (outcome(thread), attempt(os.fsync, fd), attempt(os.fsync, successor)) == ("ESTALE", "ESTALE", "ok")
 
     check_all(check, itertools.product(LEASES, (None, "lost event", "crash")))
@@ -130,7 +142,7 @@ def test_creator_does_not_wait_behind_its_successor():
 
 def test_holder_that_waits_through_another_descriptor_learns_of_the_loss_and_gets_the_lock():
     def check(name, loses_event):
-        with racing_with_signals("defaults") as (race, signals):
+        with racing_with_losses("defaults") as (race, has_loss):
             a, b = race.hosts()
             fd = a.open(name, os.O_CREAT | os.O_RDWR)
             a.close(a.open(name, EXCL))
@@ -138,7 +150,7 @@ def test_holder_that_waits_through_another_descriptor_learns_of_the_loss_and_get
             thread = race.gate.start_held(fcntl.flock, fd, fcntl.LOCK_EX)
             take_over(race, b, name, loses_event)
             race.gate.deliver()
-            wait_for(lambda: signals)
+            wait_for(has_loss)
             assert thread.is_alive(), thread.error
             race.gate.release()
             b.unlink(name)

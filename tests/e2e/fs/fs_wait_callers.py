@@ -21,7 +21,7 @@ import concurrent.futures, errno, os, stat, sys, threading
 pool = concurrent.futures.ThreadPoolExecutor(1)
 def other(function, *args): return pool.submit(function, *args).result()
 def become(uid, groups, umask):
-    os.seteuid(0), os.setgroups(groups), os.setegid(uid), os.seteuid(uid), os.umask(umask)
+    os.seteuid(0), os.setgroups(groups), os.setegid(uid), os.setresuid(uid, uid, 0), os.umask(umask)
 def probe():
     name = os.urandom(8).hex()
     try: fd = os.open(f"{sys.argv[1]}/.wait=30s/{name}", os.O_RDWR)
@@ -29,7 +29,7 @@ def probe():
     mode = stat.S_IMODE(os.stat(f"{sys.argv[1]}/{name}").st_mode)
     os.close(fd)
     return oct(mode)
-def execute(): print(flush=True), os.seteuid(0), os.execv(sys.executable, sys.orig_argv)
+def execute(): print(flush=True), os.setresuid(0, 0, 0), os.execv(sys.executable, sys.orig_argv)
 def crowd(n):
     barrier = threading.Barrier(n)
     def run(_):
