@@ -311,8 +311,8 @@ static int apply_protect(struct options *o, char **ret_message)
 {
     bool is_named = is_set(o, "protect"), has_signal = is_set(o, "lost");
     o->protects_by_default = !is_named && !has_signal;
-    int r = set_default(o, "lost_scope", has_signal && !is_named ? "all" : "renewed", ret_message);
-    r |= set_default(o, "lost", "TERM", ret_message);
+    int r = set_default(o, "lost", "TERM", ret_message);
+    r |= set_default(o, "lost_scope", has_signal && !is_named ? "all" : "renewed", ret_message);
     r |= set_default(o, "grace", OPTIONS_GRACE, ret_message);
     r |= set_default(o, "session_ttl", "45s", ret_message);
     if (!is_set(o, "ttl")) /* With `autorenew`, this extends the leases of version 1.0.0. */

@@ -109,7 +109,8 @@ def main(t: Test, defaults: tuple[str, ...] = ()) -> None:
     mounts = {"local": []} if arguments.local else start_mounts(t, cluster, option_sets)
     pool = Pool(t.program("differential_worker"))
     setup = Setup(pool, (local, local), reference, False, arguments.local, arguments.timeout,
-                  lambda path, token: cluster.cli("break", "--now", path, "--token", token), is_ordinary=arguments.ordinary)
+                  lambda path, token: cluster.cli("break", "--now", path, "--token", token),
+                  is_ordinary=arguments.ordinary)
     failed = []
     try:
         for options in mounts:

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A default mount of the previous release gets the new times and rules from a live upgrade, as far as its nodes allow."""
+"""A default mount of the previous release gets the new times and rules in a live upgrade, if its nodes allow."""
 # seconds: 20
 # released: yes
 import errno
@@ -85,6 +85,7 @@ def times_and_marks_follow_the_level(t, c):
     for name in "keep", "auto":
         wait_for(f"the longer TTL of {name}", 60, lambda: other.read(name)["ttl_ms"] == "65000")
     equal(session_times(m), (10000, 0), "the session's times with old nodes")
+    equal(m.read(".holdfast/status")["protect"], "pending", "the protection with old nodes")
     expect_refused(other, "flock")
     expect_refused(m, "keep")
 
@@ -92,6 +93,7 @@ def times_and_marks_follow_the_level(t, c):
     released.start_node(c, c.nodes[1], ["--level-wait", "100ms"])
     released.wait_newest_level(c)
     wait_for("the longer session", 60, lambda: session_times(m) == (45000, 5000))
+    equal(m.read(".holdfast/status")["protect"], "yes", "the protection with new nodes")
     for name in jobs:
         wait_for(f"the mark of {name}", 60, lambda: is_in_use(c, name))
         expect_refused(other, name)

@@ -124,6 +124,11 @@ class HoldingProcess:
     def close(self):
         self.process.communicate(timeout=60)
 
+    def kill(self):
+        """After a normal exit, a renewed lease would pass to the test, which the unmount would then stop."""
+        self.process.kill()
+        self.close()
+
 
 class Holder:
     """One lock of every kind, a waiter and open files, in a new directory."""
@@ -356,7 +361,7 @@ def option_keep_survives(t, c):
     check_renewing("keep-upgraded")
     replace_daemon(m, m.kill_daemon)
     check_renewing("keep-crashed")
-    held.close()
+    held.kill()
     equal(m.unmount(), 0, "exit status of the mount")
 
     config = Path(t.directory, "keep.conf")
@@ -373,7 +378,7 @@ def option_keep_survives(t, c):
         manager.receive_until(lambda _: not manager.kept)
         equal(m.read(".holdfast/status")["version"], version_of(installed.program), "the version after the restart")
         check_renewing("keep-restarted")
-        held.close()
+        held.kill()
     finally:
         manager.process.terminate()
         manager.process.wait(60)

@@ -326,7 +326,7 @@ def test_truncate_fails_if_a_lock_is_broken_during_its_path_walk():
             assert os.path.getsize(b.path("state")) == 4
 
 
-def break_after_session_timeout(options):
+def break_after_session_timeout(options, checks_lock=False):
     """Let the session of a holder time out, and then break its lock during a stat().
 
     Return the result of the call and the number of SIGURG signals."""
@@ -337,9 +337,10 @@ def break_after_session_timeout(options):
                 paused_supervisor(race.mounts[0]):
             a, b = race.hosts()
             b.write("state", b"text")
-            a.flock("job")
+            fd = a.flock("job")
             race.gate.pause_session_results()
             wait_until(lambda: "lock lost" in race.mounts[0].process.text())
+            assert not checks_lock or attempt(os.fsync, fd) == "ESTALE"
             race.gate.pause_queries(a.lock_name("state"))
             call = Call(os.stat, a.path("state"))
             wait_until(lambda: a.lock_name("state") in race.gate.queried)
@@ -353,8 +354,14 @@ def break_after_session_timeout(options):
 
 
 def test_loss_is_not_reported_again_to_a_holder_that_knows_of_it():
+    result = break_after_session_timeout("ttl=10m", checks_lock=True)
+    assert result == ("ok", 0), result
+
+
+def test_break_during_the_grace_period_fails_the_call_without_a_second_signal():
+    """The job relies on its lock while it cleans up."""
     result = break_after_session_timeout("lost=URG")
-    assert result == ("ok", 1), result
+    assert result == ("ETIMEDOUT", 1), result
 
 
 def test_break_after_a_session_timeout_fails_the_call_of_an_unaware_holder():

@@ -3,7 +3,7 @@ from mountlib import Mount
 
 
 class SignalingMount(Mount):
-    """With `lost=`, the grace period outlasts the test.  The mount is then killed, because it would wait for the test."""
+    """With `lost=`, the grace period outlasts the test.  close() kills the mount, which would wait for the test."""
 
     def all_options(self):
         options = super().all_options()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""`--check`, `status` and `doctor` report what `protect` implies, and a session that predates it."""
+"""`--check`, `status` and `doctor` report how a mount stops jobs, and a session with longer times than configured."""
 # seconds: 10
 import subprocess
 
@@ -13,7 +13,7 @@ def output(t: Test, program: str, *words: str) -> str:
 
 def check_reports(t: Test, host: Host, mount: Mount, expected: str, is_old: bool) -> None:
     text = output(t, "holdfast", "status", "--mount", mount.dir)
-    check(expected in text and ("still has session_ttl=600s,grace=0s" in text) == is_old, text)
+    check(expected in text and ("still has session_ttl=595s,grace=5s" in text) == is_old, text)
     report = host.ask(mount=mount.dir)
     check(any(expected in line for line in report["looked_at"]), report)
     equal("mount-session" in [f["finding"] for f in report["findings"]], is_old, f"the finding in {report}")
@@ -24,8 +24,9 @@ def old_session_is_reported(t: Test, host: Host, cluster: Cluster) -> None:
     check_reports(t, host, mount, "does not stop a job", False)
     mount.options = "take_over,protect,timeout=60s"
     mount.spawn()
-    wait_for("the warning", 60, lambda: "keeps session_ttl=600000ms" in mount.process.text())
-    check_reports(t, host, mount, "stops its jobs after 600s", True)
+    wait_for("the warning", 60, lambda: "has session_ttl=600000ms" in mount.process.text())
+    wait_for("the grace period", 60, lambda: mount.read(".holdfast/status")["session_grace_ms"] == "5000")
+    check_reports(t, host, mount, "stops its jobs after 595s", True)
 
 
 def long_session_reports_jeopardy_early(t: Test, host: Host, cluster: Cluster) -> None:
@@ -41,8 +42,8 @@ def long_session_reports_jeopardy_early(t: Test, host: Host, cluster: Cluster) -
 def main(t: Test) -> None:
     t.need_root()
     t.need_fuse()
-    text = output(t, "mount.holdfast", "--check", "local", "-o", "grace=7s,protect,files")
-    check("grace 7s protect files lost TERM lost_scope renewed session_ttl 45s ttl 60s" in text, text)
+    text = output(t, "mount.holdfast", "--check", "local", "-o", "grace=7s,files")
+    check("grace 7s files lost TERM lost_scope renewed session_ttl 45s ttl 60s" in text, text)
     host, cluster = Host(t), t.cluster(1).start()
     old_session_is_reported(t, host, cluster)
     long_session_reports_jeopardy_early(t, host, cluster)
