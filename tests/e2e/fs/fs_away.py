@@ -144,6 +144,24 @@ def test_unmounted_directory_rejects_new_files():
         subprocess.run(["umount", d], check=True)
 
 
+def test_direct_mount_guards_only_a_lasting_directory():
+    """The rule is that of mount(8): root owns the directory, and no directory above it is world-writable."""
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", "/mnt"], check=True)
+    try:
+        if not supports_immutable("/mnt"):
+            raise unittest.SkipTest("tmpfs has no immutable attribute")
+        os.mkdir("/mnt/locks")
+        with base_with_mount_point() as (base, temporary):
+            for number, d in enumerate(("/mnt/locks", temporary)):
+                assert mount("local", d, f"data={base}/data{number}").returncode == 0
+                subprocess.run(["umount", d], check=True)
+            with fails("EPERM"):
+                acquire("/mnt/locks/x")
+            take(temporary + "/x")
+    finally:
+        subprocess.run(["umount", "-l", "/mnt"], check=True)
+
+
 def test_mount_fails_without_a_guarded_directory():
     """Mounting succeeds only if no process can have locked a plain file underneath the mount point."""
     with base_with_mount_point() as (base, d):

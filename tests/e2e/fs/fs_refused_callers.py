@@ -5,7 +5,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from mountlib import NOBODY, Mount, Node, fails, in_child, say, show, take
+from mountlib import NOBODY, Mount, Node, fails, in_child, program, say, show, take
 from races import attempt
 from shipped_mount import ShippedMount
 
@@ -92,6 +92,17 @@ def test_caller_outside_the_pid_namespace():
 
 def test_other_user_without_cap_kill():
     check_refusals(WithoutKill, NOBODY, "permission", "CAP_KILL")
+
+
+def test_caller_that_proc_does_not_show():
+    """The mount has a new PID namespace, but the /proc of the old one."""
+    script = '"$0" local "$1" -o data="$1.data"; flock "$1/job" true; grep refusal= "$1/.holdfast/status"; umount "$1"'
+    with tempfile.TemporaryDirectory(prefix="holdfast-fs-") as base:
+        os.mkdir(base + "/mnt")
+        done = subprocess.run(["unshare", "--pid", "--fork", "--mount", "bash", "-c", script,
+                               program("mount.holdfast"), base + "/mnt"], capture_output=True, text=True, timeout=60)
+    assert done.stdout.split() == ["reader_refusal=proc", "last_refusal=proc"], done
+    assert "not permitted" in done.stderr, done
 
 
 def test_passed_descriptor_is_checked_again():
