@@ -12,6 +12,7 @@ from gate import COMMAND, QUERY
 from race_steps import break_lease_during_flock
 from races import (CHANGES, EXCL, SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, check_all, handled_signal, outcome,
                    paused_supervisor, populate, racing, snapshot, syscall)
+from signaling_mount import SignalingMount
 
 # seconds: 25
 OPTIONS = None
@@ -92,19 +93,13 @@ def test_later_descriptor_locks_the_name_if_the_lease_ends_during_flock():
 
 def test_creator_learns_of_a_lease_that_ends_during_flock():
     def check(option, name):
-        with racing("ttl=10m,lost=URG," + option) as race:
+        with racing("ttl=10m," + option) as race:
             a, _ = race.hosts()
-            signals.clear()
             results = break_lease_during_flock(race, a, name, a.open(name, EXCL))
             assert results == ("EAGAIN" if option == "files" else "ESTALE", "ESTALE", "ESTALE"), results
-            wait_until(lambda: signals)
+            wait_until(lambda: 'lost" path=' in a.mount.process.text())
 
-    signals = []
-    before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
-    try:
-        check_all(check, itertools.product(("defaults", "files"), ("job", ".holdfast")))
-    finally:
-        signal.signal(signal.SIGURG, before)
+    check_all(check, itertools.product(("defaults", "files"), ("job", ".holdfast")))
 
 
 def test_lease_is_lost_if_its_flock_times_out():
@@ -123,7 +118,7 @@ def test_holder_is_signalled_if_its_lease_expires_during_its_flock():
     signals = []
     before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
     try:
-        with racing(f"lost=URG,ttl={SHORT_TTL_MS}ms,timeout=60s") as race:
+        with racing(f"lost=URG,ttl={SHORT_TTL_MS}ms,timeout=60s", "", SignalingMount) as race:
             a, _ = race.hosts()
             call = race.gate.start_held(fcntl.flock, a.open("job", EXCL), fcntl.LOCK_EX | fcntl.LOCK_NB)
             assert call.is_alive(), f"flock returned before its command was held: {call.error!r}"
@@ -331,20 +326,21 @@ def test_truncate_fails_if_a_lock_is_broken_during_its_path_walk():
             assert os.path.getsize(b.path("state")) == 4
 
 
-def break_after_session_timeout(options):
+def break_after_session_timeout(options, checks_lock=False):
     """Let the session of a holder time out, and then break its lock during a stat().
 
     Return the result of the call and the number of SIGURG signals."""
     signals = []
     before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
     try:
-        with racing(f"{options},session_ttl={SHORT_TTL_MS}ms,timeout=60s", "") as race, \
+        with racing(f"{options},session_ttl={SHORT_TTL_MS}ms,timeout=60s", "", SignalingMount) as race, \
                 paused_supervisor(race.mounts[0]):
             a, b = race.hosts()
             b.write("state", b"text")
-            a.flock("job")
+            fd = a.flock("job")
             race.gate.pause_session_results()
             wait_until(lambda: "lock lost" in race.mounts[0].process.text())
+            assert not checks_lock or attempt(os.fsync, fd) == "ESTALE"
             race.gate.pause_queries(a.lock_name("state"))
             call = Call(os.stat, a.path("state"))
             wait_until(lambda: a.lock_name("state") in race.gate.queried)
@@ -358,8 +354,14 @@ def break_after_session_timeout(options):
 
 
 def test_loss_is_not_reported_again_to_a_holder_that_knows_of_it():
+    result = break_after_session_timeout("ttl=10m", checks_lock=True)
+    assert result == ("ok", 0), result
+
+
+def test_break_during_the_grace_period_fails_the_call_without_a_second_signal():
+    """The job relies on its lock while it cleans up."""
     result = break_after_session_timeout("lost=URG")
-    assert result == ("ok", 1), result
+    assert result == ("ETIMEDOUT", 1), result
 
 
 def test_break_after_a_session_timeout_fails_the_call_of_an_unaware_holder():
