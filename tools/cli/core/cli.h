@@ -264,6 +264,9 @@ struct cli_result {
 };
 void cli_command(struct cli *cli, const Hf__Command *command, struct cli_result *ret_result);
 
+/* Wait until client_level() is known.  Return: an exit code; `what` begins the error message. */
+int cli_await_level(struct cli *cli, const char *what);
+
 /* Append a printable description of the holder of a conflicting lock.
  *
  * @path: the lock that `owner` holds, if it differs from the requested one (a tree lock above it,

@@ -158,6 +158,17 @@ void cli_command(struct cli *cli, const Hf__Command *command, struct cli_result 
     ret_result->status = finish_call(cli, call, NULL, 0);
 }
 
+int cli_await_level(struct cli *cli, const char *what)
+{
+    /* The level arrives with a node's greeting, which precedes the session that any command needs. */
+    while (client_level(cli->client) == 0) {
+        if (cli->interrupted || cli_is_refused(cli) || cli_left_ms(cli) <= 1)
+            return cli_fail_status(cli, cli->interrupted ? -EINTR : -ETIMEDOUT, what, "");
+        cli_sleep(cli, 1);
+    }
+    return EXIT_DONE;
+}
+
 void cli_release_unreported(struct cli *cli, char *const *paths, const struct cli_grant *grant)
 {
     for (unsigned i = 0; i < grant->n; i++) {

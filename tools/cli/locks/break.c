@@ -52,6 +52,7 @@ static int break_session(struct cli *cli, const struct cli_lock_options *opt)
     Hf__Command command;
     struct cli_result r;
     RETURN_IF_FAILED(cli_connect(cli, true));
+    RETURN_IF_FAILED(cli_await_level(cli, "break"));
     break_command_init(cli, opt->now, &command);
     command.target_session = opt->session;
     cli_command(cli, &command, &r);
@@ -88,6 +89,7 @@ static int break_hold(struct cli *cli, const struct cli_lock_options *opt, char 
     struct cli_result r;
     AUTO_FREE char *path = NULL;
     RETURN_IF_FAILED(cli_lock_connect(cli, "break", word, &path));
+    RETURN_IF_FAILED(cli_await_level(cli, "break"));
     ProtobufCBinaryData packed = pack_binary(bytes_str(path));
     break_command_init(cli, opt->now, &command);
     command.token = opt->token;

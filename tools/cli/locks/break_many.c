@@ -194,6 +194,7 @@ static int break_all(struct cli *cli, struct break_selection *s)
     struct breaking b = {0};
     size_t n_sent = 0;
     RETURN_IF_FAILED(cli_connect(cli, true));
+    RETURN_IF_FAILED(cli_await_level(cli, "break"));
     do {
         /* The first request goes alone, so that an unauthorized caller sends only one. */
         while (n_sent < s->n && !b.has_failed && b.n_inflight < (b.n_done > 0 ? INFLIGHT_MAX : 1))

@@ -424,6 +424,8 @@ static int renew_or_release(
     command.token = opt->token;
     command.ttl_ms = opt->ttl_ms;
     RETURN_IF_FAILED(targets_connect(cli, opt, what, n, words, &t));
+    if (!renews)
+        RETURN_IF_FAILED(cli_await_level(cli, what));
     if (!renews && client_level(cli->client) < LOCK_LEVEL_STOPS) {
         RETURN_IF_FAILED(check_idle(cli, opt, &t));
     } else if (!renews) {

@@ -48,7 +48,7 @@ void file_table_add(struct table *t, const Hf__Node *node);
  * Return: an exit code. */
 int cli_lock_connect(struct cli *cli, const char *what, char *word, char **ret_path);
 
-/* Initialize a BREAK.  The client must be connected. */
+/* Initialize a BREAK.  Call cli_await_level() first. */
 void break_command_init(const struct cli *cli, bool now, Hf__Command *ret);
 /* Print why a BREAK of `name` has failed.  Return: the exit code. */
 int break_fail(struct cli *cli, const struct cli_result *r, const char *name);
