@@ -133,7 +133,7 @@ def broken_over_http(c, audit, g, issuer):
           (b"oncall", f"{0xb1:032x}".encode(), b"stuck, says Ann"), "the gateway's line")
     # A lock that was taken over HTTP: the line names who broke it, not who had it.
     equal(g.acquire("jobs/b2", "worker", headers=issuer.bearer("alice")).status, 200, "acquire")
-    equal(g.post("break", {"lock_id": "jobs/b2"}, headers=oncall).status, 200, "break")
+    equal(g.post("break", {"lock_id": "jobs/b2", "free": "now"}, headers=oncall).status, 200, "break")
     line = audit.one(NODES, event="break", path="jobs/b2")
     equal((line["subject"], line["owner"]), (b"oncall", b"http/alice/worker"), "who and whose")
     # Its owner gives it back, not knowing that: one line tells of it, the gateway's.

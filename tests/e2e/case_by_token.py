@@ -1,7 +1,8 @@
 #!/usr/bin/python3
-"""Whoever knows the token of a lock may act on it from anywhere: a holder whose lock is released by
+"""Whoever knows the token of a lease may act on it from anywhere: a holder whose lock is released by
 somebody else is told that he lost it, and shared holds are kept by their tokens, each for itself."""
 # seconds: 6
+import contextlib
 import fcntl
 import os
 import signal
@@ -9,7 +10,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from cluster import equal, run_case, wait_for  # noqa: E402
+from cluster import Failed, equal, run_case, wait_for  # noqa: E402
 
 # Takes a lock and waits for the signal of its loss (lost=TERM).
 HOLDER = r"""
@@ -54,7 +55,15 @@ def released(c, a, b):
             holder = subprocess.Popen([sys.executable, "-c", HOLDER, kind, a.path(name)], text=True,
                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE)
             equal(holder.stdout.readline(), "locked\n", "the holder")
-            release(name, b.token(name))  # Of lockf's two ranges, the first.
+            token = b.token(name)  # Of lockf's two ranges, the first.
+            if kind == "lease":
+                release(name, token)
+            else:  # Only a break ends a session's lock.
+                with contextlib.suppress(Failed, OSError):
+                    release(name, token)
+                    raise AssertionError(f"'{how}' has ended a {kind} lock")
+                equal((b.token(name), holder.poll()), (token, None), f"the {kind} lock and its holder after '{how}'")
+                c.cli("break", name, "--token", token)
             wait_for(f"the holder of a {kind} to hear of '{how}'", 60, lambda h=holder: h.poll() is not None)
             equal(holder.returncode, -signal.SIGTERM, "end of the holder")
             with open(b.path(name), "w", encoding="utf-8") as theirs:

@@ -104,7 +104,7 @@ def main(t):
     token = c.cli_json("acquire", "cli/broken", "--ttl", "10m", "--owner", "me")["token"]
     wrong = c.cli("break", "cli/broken", "--token", token + 1, ok=False)
     check(wrong.returncode == 1, f"break with a wrong token: exit {wrong.returncode}")
-    c.cli("break", "cli/broken", "--token", token)
+    c.cli("break", "--now", "cli/broken", "--token", token)
     equal(LeaderClient(c).tokens(b"cli/broken"), [], "tokens after break")
 
     # Two containers with one host name and one process id: each is process 1 of a name space of its own.

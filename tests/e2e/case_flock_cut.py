@@ -223,7 +223,7 @@ def broken_in_doubt(bench, a, b):
     a.process.stop()
     fcntl.flock(fd, UN)
     wait_for("the grant", 60, lambda: (b.read("doubt") or {}).get("host") == "cut-off")
-    bench.cluster.cli("break", "doubt", "--token", b.token("doubt"))
+    bench.cluster.cli("break", "--now", "doubt", "--token", b.token("doubt"))
     fcntl.flock(fd, EX | NB)
     wait_lapsed(b)
     a.process.cont()
@@ -266,7 +266,7 @@ def broken(bench, a, b, kind):
     if kind == "lockf":
         fcntl.lockf(fd, EX)
         fcntl.flock(fd, UN)
-    bench.cluster.cli("break", "broken", "--token", b.read("broken")["token"])
+    bench.cluster.cli("break", "--now", "broken", "--token", b.read("broken")["token"])
     wait_for("ESTALE", 60, lambda: is_lost(fd))
     os.close(fd)
 

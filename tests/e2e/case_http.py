@@ -166,6 +166,9 @@ def files(c, g):
 
 def breaking(g):
     """Who may break takes a lock from all who hold it, or from the one with a token."""
+    def now(**members):
+        return g.post("break", {"lock_id": "b/x", "free": "now", **members})
+
     def holders():
         shown = g.get("/locks/b/x")
         return {h["owner_id"]: h["version"] for h in shown.json["holds"]} if shown.status == 200 else {}
@@ -176,7 +179,7 @@ def breaking(g):
     problem(g.post("break", {"lock_id": "b/y", "token": old}), 404, "free", "break by a token of another lock")
     stream = Events(g, "/locks/b/events")
     stream.until("state")
-    a = g.post("break", {"lock_id": "b/x", "token": old})
+    a = now(token=old)
     equal((a.status, a.json["broken"], a.json["n_broken"]), (200, True, 1), f"break: {a}")
     equal([a.json["holds"][0][k] for k in ("owner_id", "version", "note")], ["me", old, "for hours"], "what was broken")
     equal(stream.until("ended")["reason"], "broken", "events")
@@ -186,15 +189,15 @@ def breaking(g):
     problem(g.post("break", {"lock_id": "b/x", "token": old}), 409, "not-held", "the hold that was seen has ended")
     s = g.send_acquire("b/x", "next", wait=60)
     wait_for("the waiter", 60, lambda: g.get("/locks/b/x").json["waiters"] == 1)
-    equal(g.post("break", {"lock_id": "b/x", "token": waiter}).status, 200, "break with a waiter")
+    equal(now(token=waiter).status, 200, "break with a waiter")
     equal(read_answer(s).status, 200, "the next one gets it")
     s.close()
-    equal(g.post("break", {"lock_id": "b/x"}).json["holds"][0]["owner_id"], "next", "without a token")
+    equal(now().json["holds"][0]["owner_id"], "next", "without a token")
     for more in ({"mode": "shared"}, {"limit": 3}):
         tokens = {f"o{i}": g.acquire("b/x", f"o{i}", **more).json["token"] for i in range(3)}
-        equal(g.post("break", {"lock_id": "b/x", "token": tokens.pop("o1")}).json["n_broken"], 1, "one of three")
+        equal(now(token=tokens.pop("o1")).json["n_broken"], 1, "one of three")
         equal(holders(), tokens, f"the others stay: {more}")
-        a = g.post("break", {"lock_id": "b/x"})
+        a = now()
         equal((a.json["n_broken"], {h["owner_id"] for h in a.json["holds"]}), (2, {"o0", "o2"}), "all others")
         equal(holders(), {}, f"nobody is left: {more}")
     problem(g.post("break", {"lock_id": "b/x", "owner_id": "me"}), 400, "bad-request", "break names no owner")
@@ -375,7 +378,7 @@ def crowd(g):
     all_of_them("release")
     equal(g.get("/locks/crowd").status, 404, "free")
     all_of_them("acquire", ttl=600, mode="shared")
-    a = g.post("break", {"lock_id": "crowd"})
+    a = g.post("break", {"lock_id": "crowd", "free": "now"})
     equal((a.status, a.json["n_broken"], len(a.json["holds"])), (200, n, 1024), "a crowd is broken")
     equal(g.get("/locks/crowd").status, 404, "free")
 

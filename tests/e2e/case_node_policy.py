@@ -149,7 +149,7 @@ def command_line(c, a):
     refused(c, "client/nobody", ("policy",), "acquire", "x")
     for words in (["status"], ["member", "list"]):
         equal(cli(c, "client/nobody", *words)[0], 0, f"{words} is for everybody")
-    c.cli("break", "web/x", "--token", str(a.token("web/x")))
+    c.cli("break", "--now", "web/x", "--token", str(a.token("web/x")))
     expect_errno(errno.ESTALE, lambda: os.write(fd, b"renew"), "a broken hold")
     os.close(fd)
     c.cli("snapshot", "save", c.test.directory + "/saved")

@@ -242,7 +242,7 @@ def main(t):
     # The metrics of lost locks exist only after a loss.
     with open(m.path("broken"), "w") as f:
         fcntl.flock(f, fcntl.LOCK_EX)
-        c.cli("break", "broken", "--token", str(c.cli_json("show", "broken")["holds"][0]["token"]))
+        c.cli("break", "--now", "broken", "--token", str(c.cli_json("show", "broken")["holds"][0]["token"]))
         wait_for("the loss", 60, lambda: prometheus.query("holdfast_mount_lock_loss_timestamp_seconds"), 0.5)
     c.cli("ls")
     for where, expression in found:

@@ -89,7 +89,7 @@ def main(t):
     check(b.try_acquire("long") is None, "it was granted to another")
     # One that was released since the backup is back until it ends; an operator may end it.
     back = b.token("released")
-    c.cli("break", "released", "--token", back)
+    c.cli("break", "--now", "released", "--token", back)
     os.close(b.acquire("released"))
     check(os.path.isdir(b.path("dir")), "a directory is missing")
     equal(os.listdir(b.path("dir")), ["notes"], "files")

@@ -14,7 +14,7 @@ def held(c):
 
 
 def broken(c, user):
-    return sorted(hold["path"] for hold in c.cli_json("break", "--user", user, "--yes")["holds"])
+    return sorted(hold["path"] for hold in c.cli_json("break", "--now", "--user", user, "--yes")["holds"])
 
 
 def refused(c, status, *arguments):

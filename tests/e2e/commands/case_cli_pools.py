@@ -35,7 +35,7 @@ class PoolBench(NameBench):
         return "".join(f"{holds[name]['token']} {name}\n" for name in names)
 
     def break_lock(self, name):
-        self.cluster.cli("break", name, "--token", self.holds()[name]["token"])
+        self.cluster.cli("break", "--now", name, "--token", self.holds()[name]["token"])
 
 
 def finish(process, code=0, error=""):

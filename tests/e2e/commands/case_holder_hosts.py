@@ -27,7 +27,7 @@ def check_listings(t, c, m, g, name, is_http):
 
 
 def break_host(c):
-    return [hold["path"] for hold in c.cli_json("break", "--host", HOST, "--yes")["holds"]]
+    return [hold["path"] for hold in c.cli_json("break", "--now", "--host", HOST, "--yes")["holds"]]
 
 
 def main(t):

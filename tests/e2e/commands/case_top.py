@@ -52,7 +52,7 @@ def lock_changes_are_shown(t, c, s):
         token = waiting.communicate(timeout=60)[0].strip()
     s.wait("the next holder", lambda s: [r.split()[1:3] + r.split()[5:] for r in s.rows("jobs/nightly")] ==
            [["2", "exclusive", "bob"]])
-    c.cli("break", "jobs/nightly", "--token", token)
+    c.cli("break", "--now", "jobs/nightly", "--token", token)
     s.wait("a broken lock", lambda s: [r.split()[1:] for r in s.rows("jobs/nightly")] == [["2", "free"]])
     # The lease can expire between two redraws.  The grant count shows that top has seen it.
     acquire(c, "short", "carl", "--ttl", "1s")

@@ -57,7 +57,7 @@ def slots_limit_concurrent_reboots(c, fleet):
     check("web-1" in shown["owner"] and shown["note"] == "reboots", f"as operators see it: {shown}")
     equal((fleet.steady("web-1"), fleet.steady("web-1")), (True, False), "results of a release and its retry")
     token = fleet.before("b").json["token"]
-    c.cli("break", "fleetlock/default", "--token", token)
+    c.cli("break", "--now", "fleetlock/default", "--token", token)
     equal(fleet.before("c").status, 200, "the second never came back: an operator ends that")
     equal(fleet.steady("c"), True, "the third")
 

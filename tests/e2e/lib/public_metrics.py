@@ -35,7 +35,7 @@ def start_daemons(t):
 
     def break_lock(name):
         wait_for(lambda: os.path.exists(mount.path(name)))
-        c.cli("break", name, "--token", mount.token(name))
+        c.cli("break", "--now", name, "--token", mount.token(name))
 
     # A scheduled job, and a waiter that another hold blocks.
     start_job("scheduled", "--at-least", "10m")
