@@ -66,9 +66,6 @@ def workspace(build: str, parent: str, problems: list[str]) -> Iterator[Any]:
     warn_once_if_unoptimized(build)
     directory = tempfile.mkdtemp(prefix="holdfast-bench-", dir=os.path.abspath(parent))
     t = lib.Test(build, directory, [])
-    # A mount of 1.0.0 stops no job by default, and rejects the option that the harness would add.
-    mount = os.path.join(t.build, "fs", "mount.holdfast")
-    t.protects = os.path.exists(mount) and b"noprotect" not in subprocess.check_output([mount, "--help"])
     try:
         yield t
     finally:

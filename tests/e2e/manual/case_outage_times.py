@@ -31,7 +31,6 @@ from wire import Failure, decode, one
 LEAD_S = 0.3  # How long before a renewal the outage begins.  The outage is longer by this time.
 STAGGER_S = 4  # The time between the starts of the two holders.
 PROMPT_S = 0.2  # The longest response time with which a query measures an expiry.
-ANY_LENGTH_S = 35  # Far longer than the session of a default mount.
 QUERY_SHOW, QUERY_SESSIONS = 1, 4
 JOB = "echo held; exec sleep 3600"
 # Each connection is marked with the group of its processes.  The kernel ends an outage, so that it ends on time.
@@ -60,20 +59,18 @@ class Kind(NamedTuple):
         return command if self.mount is None else f"{command} (mount: {self.mount or 'default'})"
 
 
-RUN = "holdfast run, on any mount"
+RUN, QUICK = "holdfast run", "run --service, or a mount with session_ttl=10s"
 KINDS = (
-    Kind("default mount, flock", "flock", ""),
-    Kind("default mount, renewed lease", "lease", "files"),
-    Kind("protect", "flock", "protect"),
-    Kind("protect", "lease", "protect,files"),
-    Kind("protect,session_ttl=10s", "flock", "protect,session_ttl=10s"),
-    Kind("protect,session_ttl=10s", "lease", "protect,session_ttl=10s,files"),
-    *(Kind(RUN, "run", mount, options) for mount in (None, "") for options in ("", "--ttl 45s")),
+    Kind("mount", "flock", ""),
+    Kind("mount", "lease", "files"),
+    Kind(QUICK, "flock", "session_ttl=10s"),
+    Kind(QUICK, "lease", "session_ttl=10s,files"),
+    *(Kind(row, "run", mount, options) for mount in (None, "") for row, options in ((RUN, ""), (QUICK, "--service"))),
+    Kind(QUICK, "run", "", "--ttl 10s --at-least 1s"),
     Kind(RUN, "run", "", "--at-least 1s"),
-    Kind(RUN, "run", "protect", "--ttl 45s --at-least 1s"),
     # In these trials, the outage begins just before the first renewal after the minimum hold time.
-    Kind(RUN, "run", None, "--at-least 15s"),
-    Kind(RUN, "run", None, "--ttl 45s --at-least 50s"),
+    Kind(QUICK, "run", None, "--ttl 10s --at-least 15s"),
+    Kind(RUN, "run", None, "--at-least 50s"),
     *(Kind("client library", language) for language in LANGUAGES),
 )
 
@@ -87,13 +84,9 @@ def read_table():
 
 def figure(cell, kind):
     """Return the seconds that a cell states for a kind of holder."""
-    if cell == "any length":
-        return ANY_LENGTH_S
-    match = re.fullmatch(r"(\d+) s(?: \(renewed leases: (\d+) s\))?(?:; (\d+) s with (--ttl \w+))?", cell)
+    match = re.fullmatch(r"(\d+) s(?: \(renewed leases: (\d+) s\))?", cell)
     check(match, f"cannot parse the cell {cell!r}")
-    usual, lease, with_option, option = match.groups()
-    if option and option in kind.options:
-        return int(with_option)
+    usual, lease = match.groups()
     return int(lease if lease and kind.method == "lease" else usual)
 
 
@@ -299,6 +292,7 @@ def lose_lock_in_partition(group, kind, seconds, outcome, cluster, gateway):
 def main(t):
     t.need_root()
     t.need_fuse()
+    t.protects = True
     table = read_table()
     equal(sorted(table), sorted({kind.row for kind in KINDS}), "the rows of the table")
     drivers = install_drivers(t)
