@@ -119,7 +119,7 @@ def broken_over_http(c, audit, g, issuer):
     token = g.get("/locks/jobs/b", headers=oncall).json["version"]
     problem(g.post("break", {"lock_id": "jobs/b"}, headers=issuer.bearer("alice")), 403, "forbidden", "without the verb")
     equal(audit.one(("web",), event="denied", what="break")["subject"], b"alice", "who may not")
-    a = g.post("break", {"lock_id": "jobs/b", "token": token, "reason": "stuck, says Ann"},
+    a = g.post("break", {"lock_id": "jobs/b", "token": token, "reason": "stuck, says Ann", "free": "now"},
                headers=dict(oncall, traceparent=f"00-{0xb1:032x}-00f067aa0ba902b7-00"))
     equal((a.status, a.json["holds"][0]["kind"]), (200, "flock"), f"break: {a}")
     equal(holder.wait(60), 7, "the holder is told")

@@ -66,11 +66,6 @@ def start(script, *arguments):
                             text=True)
 
 
-def state(pid):
-    with open(f"/proc/{pid}/stat") as f:
-        return f.read().rsplit(")", 1)[1].split()[0]
-
-
 def is_lost(fd):
     try:
         os.fsync(fd)
@@ -154,37 +149,6 @@ def signalled(bench, b):
     holder.wait(60)
     waiter.wait(60)
     bench.relay.heal("cut-off")
-    equal(a.unmount(), 0, "exit status of the mount")
-
-
-def frozen(bench, b):
-    a = bench.mount("freeze", "cut-off", ",lost=freeze")
-    # Somebody wants the lock: the holder is stopped first, and killed when all is known.
-    name, holder, waiter, _ = bench.round(a, b, "flock", "sleep")
-    wait_for("the daemon and the holder to get a CPU", 60, lambda: "R" not in (state(a.daemon()), state(holder.pid)))
-    equal(state(holder.pid), "T", "state of the holder when the other was granted")
-    bench.relay.heal("cut-off")
-    equal(holder.wait(60), -signal.SIGKILL, "end of the frozen holder")
-    equal(waiter.wait(60), 0, "the waiter")
-    # Nobody wants it: the holder goes on with its lock.
-    holder = start(HOLDER, a.path(name), "flock", "sleep")
-    equal(holder.stdout.readline(), "locked\n", "the holder")
-    bench.relay.cut("cut-off")
-    wait_for("the holder to be stopped", 60, lambda: state(holder.pid) == "T")
-    wait_lapsed(b)
-    bench.relay.heal("cut-off")
-    wait_for("the holder to go on", 60, lambda: state(holder.pid) != "T")
-    time.sleep(0.3)
-    fd = os.open(b.path(name), os.O_CREAT | os.O_RDWR)
-    try:
-        fcntl.flock(fd, EX | NB)
-        check(False, "the lock of a resumed session was granted to another")
-    except BlockingIOError:
-        pass
-    holder.kill()
-    fcntl.flock(fd, EX)
-    os.close(fd)
-    holder.wait(60)
     equal(a.unmount(), 0, "exit status of the mount")
 
 
@@ -285,7 +249,6 @@ def main(t):
     broken_later(bench, a, b)
     equal(a.unmount(), 0, "exit status of the mount")
     signalled(bench, b)
-    frozen(bench, b)
 
 
 run_case(main)

@@ -48,8 +48,7 @@ def told(c, b, lost, number):
     holders["own"].stdin.write("\n")
     holders["own"].stdin.flush()
     equal(holders["own"].wait(60), 0, "renewal of a lease through the next mount")
-    for kind in ("kept", "own"):
-        c.cli("release", kind, "--token", b.token(kind))
+    c.cli("release", "own", "--token", b.token("own"))
     equal(a.unmount(), 0, "the exit status after umount")
 
 
@@ -98,7 +97,6 @@ def main(t):
         equal(b.process.wait(60), 0, "the exit status after many SIGTERM")
         b.start()
     told(c, b, "TERM", signal.SIGTERM)
-    told(c, b, "freeze", signal.SIGKILL)
     print(f"granted anew after ttl + {errors[0]:.1f} .. {errors[-1]:.1f} ms")
 
 

@@ -27,7 +27,7 @@ CLIENTS = {"mount.holdfast", "holdfast", "holdfast-gateway", "holdfast-bench"}
 CURRENT = {None: NODES | CLIENTS, "nodes": CLIENTS, "clients": NODES}  # By the value of --old.
 MOUNT_RESULT = re.compile(r"^(passed|failed|skipped) +([\d.]+) s +(\S+)(?:: (.*))?\n", re.M)
 MOUNT_TOTALS = re.compile(r"^\d+ passed, (\d+) failed, \d+ skipped$", re.M)
-# Changes to the release's test harness, as (file in tests/e2e, old text, new text).  None changes what a test checks.
+# Changes to the release's test harness, as (file in tests/e2e, old text, new text).  None changes a test's assertions.
 HARNESS_EDITS = (
     # The raw clients must declare a feature level, or the current programs refuse them as older than 1.0.0.
     ("lib/wire.py", "field(4, client_host)", "field(4, client_host) + field(5, 10)"),
@@ -44,6 +44,24 @@ HARNESS_EDITS = (
             with contextlib.suppress(OSError):
                 text = os.getxattr(self.path(name), "user.holdfast.report").decode()
         return dict(line.split("=", 1) for line in text.splitlines() if "=" in line)"""),
+    # The tests hold locks in their own process, and break locks in order to free them.  Both need an upgrade step.
+    ("lib/cluster.py", "        options = self.all_options()\n", """        options = self.all_options()
+        if os.environ["HOLDFAST_TEST_OLD"] != "clients" and not re.search(r"\\b(protect|lost|grace)", options):
+            options = (options + ",noprotect").lstrip(",")
+"""),
+    ("lib/cluster.py", '*map(str, arguments), "--cluster",',
+     '*map(str, arguments), '
+     '*["--now"] * (arguments[:1] == ("break",) and os.environ["HOLDFAST_TEST_OLD"] != "clients"), "--cluster",'),
+    ("lib/wire.py", "import socket\n", "import os\nimport socket\n"),
+    ("lib/gateway.py", "import re\n", "import os\nimport re\n"),
+    ("lib/wire.py", "        body = field(1, OP[op])",
+     """        if op == "break" and os.environ["HOLDFAST_TEST_OLD"] != "nodes":
+            numbers["f2"] = numbers.get("f2", 0) | 1 << 25
+        body = field(1, OP[op])"""),
+    ("lib/gateway.py", '        return self.call("POST", "/locks/" + what,',
+     """        if what == "break" and os.environ["HOLDFAST_TEST_OLD"] != "clients":
+            body = {**body, "free": "now"}
+        return self.call("POST", "/locks/" + what,"""),
     # The release's runner can select functions only by a part of their names.
     ("fs/run", "and callable(f)", 'and callable(f) and n not in os.environ["HOLDFAST_TEST_OMIT"].split()'),
     # Only the current build can be installed on simulated machines.  Release.arrange() links to its build.ninja.
@@ -144,6 +162,7 @@ class OldTest:
 
     def job(self, current: Path) -> Job:
         env = {"HOLDFAST_TEST_OMIT": " ".join(self.omit),  # See HARNESS_EDITS.
+               "HOLDFAST_TEST_OLD": self.old or "none",
                # tests/isolate hides /tmp except for the directories on PATH, and the links may lead to a build there.
                "PATH": f"{os.environ['PATH']}:{current}",
                **({"HOLDFAST_TEST_SLOW": "1"} if is_sanitized(current) else {})}

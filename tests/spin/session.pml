@@ -3,8 +3,8 @@
  *
  * It covers raftstore/lock/grant/session.c (alive, lapsed, ended; eviction), command/acquire.c and
  * grant/grant_waiting.c; raftstore/client/session.c (local deadline, loss, resumption); and
- * fs/loss/lock_lost.c with lost=freeze, which relies on a hold again after its session resumes.
- * Without that option a loss is final, which allows fewer behaviours. Each command executes once
+ * a client that relies on a hold again after its session resumes.  In fs/loss/lock_lost.c, a loss
+ * that stops a job is final, which allows fewer behaviours. Each command executes once
  * here; lease.pml checks deduplication.
  *
  * Time, drift and allowance are as in lease.pml. */

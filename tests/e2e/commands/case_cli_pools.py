@@ -155,6 +155,8 @@ def lease_passes_between_cli_and_http(bench):
     equal(gateway.acquire("stage", "job").status, 200, "HTTP acquire")
     bench.cli("release", "stage", "--owner", "http//job", code=77)
     token = int(bench.cluster.cli("renew", "stage", "--owner", "http//job").stdout)
+    equal(bench.cluster.cli("release", "stage", "--token", token, ok=False).returncode, 1, "release of a lease in use")
+    equal(gateway.renew("stage", "job", token=token, handover="detach").status, 200, "HTTP detach")
     bench.cluster.cli("release", "stage", "--token", token)
 
 

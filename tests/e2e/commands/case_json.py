@@ -67,7 +67,12 @@ def main(t):
     equal(waiting.wait(60), 0, "exit status of the waiter")
     held = ask("lock", "show", "jobs/a")["holds"][0]
     equal(held["session_id"], str(held["session"]), "a session's number")
+    ask("break", "break", "jobs/a", "--token", held["token"])
+    equal(ask("lock", "show", "jobs/a")["holds"][0]["broken_token"], held["token"], "the token of the broken hold")
     ask("break", "break", "--now", "jobs/a", "--token", held["token"])
+    with c.wait_leader().connect() as other:
+        other.open_session(host="other")
+        ask("release", "release", "foreign", "--token", other.acquire("foreign", "owner")["token"])
     with c.wait_leader().connect() as idle:
         ask("break --session", "break", "--session", idle.open_session()["session_id"])
     for command in ("acquire", "renew", "release"):

@@ -59,6 +59,7 @@ def fill_session(client: Client, c: Any, total: int) -> None:
 TOO_LONG = long_path("long", 0) + "x"
 repeat("", "session-keepalive", command("session-keepalive"), count=1000)
 repeat("beyond the longest host", "session-open", command("session-open", ttl_ms=DAY_MS, host="h" * 65), "invalid")
+repeat("of the contended lock", "confirm-stop", command("confirm-stop", QUEUE, owner="o"), "not_held", count=500)
 repeat("of a held tree", "acquire", acquire(f"{HELD}/.holdfast"), "conflict", count=500)
 repeat("of the contended lock", "acquire", acquire(QUEUE, mode=1), "conflict", count=500)
 repeat("of any of 64 held locks", "acquire",
