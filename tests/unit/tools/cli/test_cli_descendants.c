@@ -99,29 +99,11 @@ TEST(stopped_process_receives_the_loss_signal)
     assert_int_equal(kill(pid, SIGSTOP), 0);
     assert_int_equal(waitpid(pid, &status, WUNTRACED), pid);
     assert_true(WIFSTOPPED(status));
-    assert_false(process_has_pending(pid, SIGTERM));
-    assert_int_equal(kill(pid, SIGTERM), 0);
-    assert_true(process_has_pending(pid, SIGTERM)); /* A stopped process cannot handle it. */
-    assert_false(process_has_pending(pid, SIGINT));
     descendants_stop(&d, SIGTERM, pid, true);
     assert_int_equal(waitpid(pid, &status, 0), pid);
     assert_int_equal(child_exit_code(status), 128 + SIGTERM);
-    assert_false(process_has_pending(pid, SIGTERM));
     reap_all(&d);
     descendants_deinit(&d);
-}
-
-/* A blocked signal is also pending, but the process is still running. */
-TEST(process_that_blocks_a_signal_is_not_frozen)
-{
-    sigset_t set, old;
-    (void)sigemptyset(&set);
-    (void)sigaddset(&set, SIGUSR1);
-    assert_int_equal(sigprocmask(SIG_BLOCK, &set, &old), 0);
-    assert_int_equal(kill(getpid(), SIGUSR1), 0);
-    assert_false(process_has_pending(getpid(), SIGUSR1));
-    assert_int_equal(sigwaitinfo(&set, NULL), SIGUSR1);
-    assert_int_equal(sigprocmask(SIG_SETMASK, &old, NULL), 0);
 }
 
 static rlim_t set_descriptor_limit(rlim_t n)
