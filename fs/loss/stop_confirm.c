@@ -81,12 +81,11 @@ static struct broken_lock *find(const struct fs *fs, struct bytes owner, uint64_
 }
 
 /* Add a copy of `lock`, whose `owner` must be NULL.  @place: its record, or 0.
- * Return: false if the lock is already listed or needs no confirmation. */
+ * Return: false if the lock is already listed, or the mount is closing. */
 static bool add(struct fs *fs, const struct broken_lock *lock, struct bytes owner, uint64_t place)
 {
     struct stop_confirm *c = fs->stop_confirm;
-    if (fs->closed || client_level(fs->client) < LOCK_LEVEL_STOPS ||
-        find(fs, owner, lock->lease) != NULL)
+    if (fs->closed || find(fs, owner, lock->lease) != NULL)
         return false;
     struct broken_lock *b = xmemdup(lock, sizeof *lock);
     b->fs = fs;
@@ -215,6 +214,16 @@ void stop_confirm_add_token(struct fs *fs, const char *path, uint64_t token)
     (void)add(fs, &b, bytes_str(""), 0);
 }
 
+void stop_confirm_on_jobs_ended(struct fs *fs)
+{
+    const struct lock_owner *l;
+    LIST_FOREACH(l, &fs->lost_owners, in_lost) {
+        if (l->is_closed && lock_owner_holds(l) && !lock_owner_awaits_job(l))
+            stop_confirm_add_lock(l);
+    }
+    stop_confirm_check(fs);
+}
+
 void stop_confirm_on_found(struct fs *fs, uint64_t token)
 {
     note_evidence(find(fs, bytes_str(""), token));
@@ -255,11 +264,11 @@ static void on_result(void *arg, const struct client_result *result)
     struct fs *fs = b->fs;
     b->is_sent = false;
     fs->stop_confirm->n_in_flight--;
-    if (result->status != 0 && result->status != -EACCES) {
+    if (result->status != 0 && result->status != -EACCES && result->status != -EOPNOTSUPP) {
         check_after(fs, RETRY_MS);
         return;
     }
-    forget(b); /* After a refusal, the lock moves at its expiry. */
+    forget(b); /* After a denial, the lock moves at its expiry.  Older nodes have freed it. */
     stop_confirm_check(fs);
 }
 

@@ -36,6 +36,9 @@ void stop_confirm_add_released(struct fs *fs, const Hf__Event *event);
 /* The same for a hold whose release came too late, because a break may have overtaken it. */
 void stop_confirm_add_token(struct fs *fs, const char *path, uint64_t token);
 
+/* Call when jobs have ended, before the mount releases the closed locks that they have kept. */
+void stop_confirm_on_jobs_ended(struct fs *fs);
+
 /* Call when a search has found the job of the lock with this token. */
 void stop_confirm_on_found(struct fs *fs, uint64_t token);
 
@@ -44,7 +47,7 @@ void stop_confirm_on_release(const struct fuse_request *r,
                              const char *path,
                              const struct handle *handle);
 
-/* Send the confirmations that are due, in a later turn.  Call at an unlock, a close or a job's end. */
+/* Send the confirmations that are due, in a later turn.  Call at an unlock or a close. */
 void stop_confirm_check(struct fs *fs);
 
 #endif
