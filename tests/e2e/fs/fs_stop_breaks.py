@@ -3,12 +3,13 @@
 The locks last ten minutes, so only the mount's confirmation lets a test finish."""
 import os
 import signal
+import subprocess
 import time
 
 from cluster import wait_for
 from gate import COMMAND
-from mountlib import show
-from races import WINDOW_S, check_all, paused_supervisor, racing
+from mountlib import program, show
+from races import GATED_HOST, WINDOW_S, check_all, paused_supervisor, racing
 from stopping_jobs import Job, break_lock, crash, is_working, started, upgrade
 
 # seconds: 25
@@ -84,14 +85,17 @@ def test_break_between_two_daemons_is_confirmed():
         check_freed_by_the_last_exit(jobs, LOCKS)
 
 
-def test_broken_session_is_confirmed():
-    with racing("protect", "") as race, started(race, scripts_of(SESSION_LOCKS), "holder", "worker") as jobs:
-        takers = [jobs[label].queue_next_holder(name) for label, (name, _) in SESSION_LOCKS.items()]
-        session = int(show(race.mounts[0].path(".holdfast/status"))["session"])
-        with race.client() as client:
-            client.open_session()
-            assert client.command("break", f49=session)["code"] == "ok"
-        assert [taker.returned() for taker in takers] == [[]] * len(takers)
+def test_broken_session_or_host_is_confirmed():
+    def check(option):
+        with racing("protect", "") as race, started(race, scripts_of(SESSION_LOCKS), "holder", "worker") as jobs:
+            takers = [jobs[label].queue_next_holder(name) for label, (name, _) in SESSION_LOCKS.items()]
+            session = show(race.mounts[0].path(".holdfast/status"))["session"]
+            target = [session] if option == "--session" else [GATED_HOST, "--yes"]
+            subprocess.run([program("holdfast"), "break", option, *target, "--cluster", f"127.0.0.1:{race.port}"],
+                           check=True, timeout=60, capture_output=True)
+            assert [taker.returned() for taker in takers] == [[]] * len(takers)
+
+    check_all(check, zip(("--session", "--host")))
 
 
 def test_holder_without_a_signal_confirms_by_giving_the_lock_up():

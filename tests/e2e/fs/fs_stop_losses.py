@@ -110,7 +110,8 @@ class FatalReleaseMount(Mount):
 
 
 def test_release_by_token_that_no_daemon_can_replay_is_a_loss():
-    with racing("lost=TERM", "", mount_class=FatalReleaseMount) as race, Job(race, "lease('job'); stay('holder')") as job:
+    with racing("lost=TERM", "", mount_class=FatalReleaseMount) as race, \
+            Job(race, "lease('job'); stay('holder')") as job:
         mount = race.mounts[0]
         mount.cluster.test.faults = True
         job.pid("holder")
