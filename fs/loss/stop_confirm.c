@@ -216,10 +216,13 @@ void stop_confirm_add_token(struct fs *fs, const char *path, uint64_t token)
 
 void stop_confirm_on_jobs_ended(struct fs *fs)
 {
-    const struct lock_owner *l;
-    LIST_FOREACH(l, &fs->lost_owners, in_lost) {
-        if (l->is_closed && lock_owner_holds(l) && !lock_owner_awaits_job(l))
-            stop_confirm_add_lock(l);
+    /* The release of such a lock does not show whether a break has overtaken it. */
+    for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
+        FOREACH_OWNER(l, f) {
+            bool is_shared = l->covers != NULL || l->covered_by != NULL;
+            if (l->is_closed && !is_shared && lock_owner_holds(l) && !lock_owner_awaits_job(l))
+                stop_confirm_add_lock(l);
+        }
     }
     stop_confirm_check(fs);
 }
