@@ -81,6 +81,7 @@ static bool visit_hold(void *arg, const struct lock_hold_view *h)
                              .pid = h->holder.pid,
                              .kind = h->kind,
                              .is_shared = h->mode == LOCK_SHARED && h->limit == 0,
+                             .is_stop = bytes_has_prefix(h->owner, LOCK_STOP_PREFIX),
                              .follows = h->follows,
                              .file_token = h->file_token,
                              .start = h->start,

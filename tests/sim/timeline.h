@@ -36,6 +36,7 @@ struct fact {
     uint32_t pid;
     enum lock_kind kind;
     bool is_shared;
+    bool is_stop; /* A stop hold, which has replaced a broken one. */
     bool follows; /* It is known to lock the file instead of the name. */
     uint64_t start, end;
     uint64_t file_token; /* For a link to a lease, the token of that lease; otherwise 0. */

@@ -136,6 +136,12 @@ static bool has_exited_holder(const struct refusal *r, const struct fact *f)
     return false;
 }
 
+static bool is_stop_hold(const struct refusal *r, const struct fact *f)
+{
+    (void)r;
+    return f->is_stop;
+}
+
 static bool is_uncontrolled(const struct refusal *r, const struct fact *f)
 {
     return is_foreign(r, f) || (f->type == FACT_LOCK && !r->call->had_locks);
@@ -536,7 +542,9 @@ static bool explains_operation(const struct refusal *r, int error)
         return error == ESTALE && (may_have_lost_hold(r) || is_removed(r));
     case FUSE_WRITE:
     case FUSE_SETATTR:
-        return explains_write(r, error);
+        /* The lock table lets no command change a stop hold. */
+        return explains_write(r, error) ||
+               ((error == EACCES || error == EPERM) && had(r, r->object, FACT_LEASE, is_stop_hold));
     case FUSE_UNLINK:
     case FUSE_RMDIR:
         return explains_removal(r, error);
