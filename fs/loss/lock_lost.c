@@ -159,6 +159,8 @@ void lock_lost_session(struct fs *fs, enum client_session_event event)
     } else if (event == CLIENT_SESSION_RESUMED) {
         each(fs, on_resumed);
         flock_session_resumed(fs);
+    } else if (event == CLIENT_SESSION_SAFE) {
+        flock_session_resumed(fs); /* A late daemon may have read a grant after the deadline. */
     } else if (event == CLIENT_SESSION_ENDED) {
         if (client_session_ended_early(fs->client)) { /* The host's clock may have been paused. */
             fs->ended_early_boot_ns = clock_boot_ns(clock_system());
