@@ -1,6 +1,8 @@
 /* Holders that give up their locks and live on, and cleanups that take a closed lock again. */
 #include "tests/sim/jobs/job.h"
 
+#include "tests/sim/outage.h"
+
 #include <errno.h>
 #include <sys/file.h>
 
@@ -137,6 +139,11 @@ void leave_and_retake(struct sim_job *j)
     const struct sim_lock *l = &j->locks[1];
     bool is_member =
         j->locks[0].is_taken && j->locks[0].is_held && sim_lock_is_covered(j, &j->locks[0]);
+    /* An outage can stop the job for its second lock, while the mount takes its lease for valid. */
+    if (sim_lock_is_lease(&j->locks[0]) &&
+        outage_may_expire(sim_job_world(j), j->mount->site.number,
+                          j->mount->options.session_ttl_ms))
+        return;
     if (!is_idle(j) || j->n_locks < 2 || !is_member || l->ended_ns != 0)
         return;
     if (l->kind != JOB_FCNTL &&

@@ -544,7 +544,7 @@ static bool explains_operation(const struct refusal *r, int error)
     case FUSE_SETATTR:
         /* The lock table lets no command change a stop hold. */
         return explains_write(r, error) ||
-               ((error == EACCES || error == EPERM) && had(r, r->object, FACT_LEASE, is_stop_hold));
+               (error == EACCES && had(r, r->object, FACT_LEASE, is_stop_hold));
     case FUSE_UNLINK:
     case FUSE_RMDIR:
         return explains_removal(r, error);

@@ -234,6 +234,7 @@ bool process_has_cause(const struct process *p, const struct call_record *r, int
     case ENOENT:
     case ESTALE:
     case EPERM:
+    case EACCES:
     case EEXIST:
     case EAGAIN:
     case EBUSY:
