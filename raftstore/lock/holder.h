@@ -30,6 +30,12 @@ static inline struct bytes holder_program(const struct lock_holder *h)
 /* Return the token of the hold that a stop hold has replaced, or 0 for any other hold. */
 uint64_t holder_broken_token(const struct lock_holder *h);
 
+/* Like lock_lease_is_left().  The note of an HTTP client, which has no PID, is only its user's text. */
+static inline bool holder_has_left(const struct lock_holder *h, struct bytes note)
+{
+    return lock_lease_is_left(h->job, h->handover, h->pid != 0 ? note : bytes_of(NULL, 0));
+}
+
 /* Return true if a program works under a hold, so that no other client may release it.  Only the
  * token identifies the holder of any other lease, such as one of O_EXCL.
  * @ttl_ms: 0 for a session hold. */

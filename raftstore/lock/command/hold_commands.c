@@ -251,6 +251,11 @@ enum lock_code op_note(struct op *o)
     enum lock_code code = find_own(o, &h);
     if (code != LOCK_OK)
         return code;
+    struct lock_holder holder = hold_holder(h);
+    /* Only `holdfast run` itself may state that its job has ended, because a break then waits for nothing. */
+    if (t->level >= LOCK_LEVEL_STOPS && h->session_id != o->s->id &&
+        holder_has_left(&holder, o->c->note) && !holder_has_left(&holder, hold_note(h)))
+        return LOCK_NOT_OWNER;
     struct hold *first = NULL;
     for (struct hold *piece = h, *next; piece != NULL; piece = next) {
         next = next_piece(piece);

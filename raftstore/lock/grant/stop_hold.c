@@ -52,8 +52,7 @@ bool stop_hold_is_needed(const struct op *o, const struct hold *h)
 {
     struct lock_holder holder = hold_holder(h);
     return o->t->level >= LOCK_LEVEL_STOPS && (o->c->flags & LOCK_F_NOW) == 0 &&
-           !lock_lease_is_left(holder.job, holder.handover, hold_note(h)) &&
-           stopped_by_ns(h) > o->t->stamp_ns;
+           !holder_has_left(&holder, hold_note(h)) && stopped_by_ns(h) > o->t->stamp_ns;
 }
 
 void stop_holds_prepare(const struct op *o, const struct hold *h, struct stop_holds *list)

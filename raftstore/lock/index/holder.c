@@ -75,7 +75,7 @@ bool lock_hold_is_in_use(const struct lock_holder *h,
     if (ttl_ms == 0 || h->handover == LOCK_HANDOVER_KEEP || h->handover == LOCK_HANDOVER_STOP)
         return true;
     return (h->job != LOCK_JOB_NONE || bytes_has_prefix(owner, LOCK_HTTP_PREFIX)) &&
-           !lock_lease_is_left(h->job, h->handover, note);
+           !holder_has_left(h, note);
 }
 
 /* A packed text begins with a one-byte size. */

@@ -269,6 +269,8 @@ static void set_word(struct script_runner *r, struct lock_command *c, char *word
         set_value(c, word, equals + 1);
     } else if (strcmp(word, "X") == 0 || strcmp(word, "S") == 0) {
         c->mode = word[0] == 'X' ? LOCK_EXCLUSIVE : LOCK_SHARED;
+    } else if (strcmp(word, "ended") == 0) {
+        c->note = bytes_str(LOCK_NOTE_ENDED "0");
     } else if (flag_of(word) != 0) {
         c->flags |= flag_of(word);
     } else if (word[0] == 's' && word[1] >= '0' && word[1] <= '9' && c->op == 0) {

@@ -168,6 +168,17 @@ TEST(test_release_does_not_end_another_clients_work)
         {"s2 release plain token=5 idle", "ok | ended plain o X#5 released"});
 }
 
+TEST(test_only_run_declares_its_job_finished_with_a_note)
+{
+    SCRIPT(
+        SETUP, {"s1 acquire a by=o X ttl=500 job=2 pid=7", "ok #1 d500 | granted a o X#1"},
+        {"s2 note a token=1 ended", "not_owner"}, {"s2 release a token=1 idle", "in_use"},
+        {"s1 note a token=1 ended", "ok #1 d500 | noted a o X#1"},
+        {"s3 break a token=1", "ok | ended a o X#1 broken"},
+        {"s1 acquire a by=http/u/o X ttl=500 job=2 ended", "ok #2 d500 | granted a http/u/o X#2"},
+        {"s2 release a token=2 idle", "in_use"});
+}
+
 TEST(test_keepalive_only_lengthens_a_session)
 {
     SCRIPT(SETUP, {"s1 keepalive ttl=5000", "ok d5000"}, {"@10 s1 keepalive ttl=20", "ok d5010"},
