@@ -120,7 +120,8 @@ add_job_options(const struct options *o, const struct client_info *info, struct 
 {
     bool is_pending = info->session_id != 0 && stop_plan_spares(o, info->session_grace_ms, 0);
     line_text(out, "protect", o->is_unprotected ? "no" : is_pending ? "pending" : "yes");
-    line_text(out, "lost", o->lost_signal != 0 && !is_pending ? sigabbrev_np(o->lost_signal) : "none");
+    line_text(out, "lost",
+              o->lost_signal != 0 && !is_pending ? sigabbrev_np(o->lost_signal) : "none");
     line_text(out, "lost_scope", o->lost_only_renewed ? "renewed" : "all");
     line_u64(out, "configured_session_ttl_ms", info->next_session_ttl_ms);
     line_u64(out, "configured_grace_ms", o->grace_ms);

@@ -1,5 +1,5 @@
-/* Ends the jobs that hold locks before the mount stops, if the host is shutting down or the
- * mount has `grace=`.
+/* Ends the jobs that hold locks before the mount stops.  With `noprotect`, it does so only if the host
+ * is shutting down.
  *
  * systemd signals the processes that outlive their unit, such as cron's jobs, only after all services
  * have stopped.  The mount therefore sends SIGTERM and later SIGKILL itself.  It keeps serving requests

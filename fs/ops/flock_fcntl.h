@@ -9,8 +9,8 @@
 struct lock_want lock_want_of_flock(int op);
 struct lock_want lock_want_of_fcntl(const struct flock *lock, bool sleep);
 
-/* Start a flock or fcntl request. If the mount signals processes that lose a lock (option lost=),
- * refuse the lock when the calling process cannot be identified. */
+/* Start a flock or fcntl request. Except with `noprotect`, refuse the lock if the mount could not
+ * stop the calling process. */
 void lock_call_start(fuse_req_t req,
                      struct handle *h,
                      uint64_t owner,

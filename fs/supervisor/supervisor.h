@@ -18,7 +18,7 @@
  * - A daemon that stops making progress is killed and replaced (watchdog.h).
  * - If no daemon is ready, or the daemon is late, the supervisor stops the jobs (lost_signal.h).
  *   During a live upgrade or a restart by systemd, a standby process does so (standby.h).
- * - If the supervisor dies, the mount ends.  With `lost=`, the daemon first stops the jobs.
+ * - If the supervisor dies, the mount ends.  The daemon first stops the jobs.
  * - The supervisor gives up if no daemon is ready by the session's deadline.  The mount then ends
  *   before the cluster can grant its locks to other clients.
  * - It also gives up after SUPERVISOR_DEATHS_MAX consecutive early deaths, unless the daemons still

@@ -8,8 +8,8 @@ import subprocess
 import time
 
 import released
-from case_mount_live_upgrade import Installation
 from cluster import check, equal, expect_errno, run_case, wait_for
+from installed_mount import Installation
 from mountlib import say
 from wire import decode, one
 

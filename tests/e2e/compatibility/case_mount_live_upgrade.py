@@ -20,7 +20,8 @@ from pathlib import Path
 import mountlib
 import released
 from cluster import Mount, Process, check, equal, expect_errno, run_case, wait_for
-from jobs import OTHER_USER, USER, Queue, as_user, install, public_copy, replace_daemon, wait_for_keepalives
+from installed_mount import OPTIONS, Installation, version_of
+from jobs import OTHER_USER, USER, Queue, as_user, public_copy, replace_daemon, wait_for_keepalives
 from leader import STABLE_LEADER
 from races import SHORT_SESSION, WINDOW_S, attempt, racing
 from service_manager import Manager
@@ -28,7 +29,6 @@ from stopping_jobs import break_lock, is_working, started
 from two_hosts import expect_locked, try_lock
 from wait_dirs import Contended, new_hosts
 
-OPTIONS = "ttl=10m,session_ttl=10m,timeout=60s"
 WAIT_FORMS = {"opened": "0", "opened-shared": "0,shared", "slot": "0,limit=2"}
 LOCKS = ("exclusive", "shared", "range", "lease", "kept", "replaced", "pinned", "tree/.holdfast", *WAIT_FORMS)
 LOCK_FILES = ("text.lock", "text.pid", "linked")
@@ -59,10 +59,6 @@ for line in sys.stdin:
 """
 
 
-def version_of(program):
-    return subprocess.run([program, "--version"], capture_output=True, text=True, check=True).stdout.split()[1]
-
-
 def exit_status(*argv):
     return subprocess.run(argv, check=False, timeout=60).returncode
 
@@ -73,36 +69,6 @@ def open_name(m, name):
 
 def is_lost(fd):
     return attempt(os.fsync, fd) == "ESTALE"
-
-
-class Installation:
-    """A copy of mount.holdfast that starts as the previous release, and that a test replaces as a package does."""
-
-    def __init__(self, t, name):
-        self.versions = {"old": os.path.join(released.programs(), "mount.holdfast"), "new": t.program("mount.holdfast")}
-        self.directory = os.path.join(t.directory, "installed-" + name)
-        self.program = os.path.join(self.directory, "mount.holdfast")
-        self.name = name
-        os.mkdir(self.directory)
-        self.install("old")
-
-    def install(self, version):
-        install(self.versions[version], self.program)
-
-    def mount(self, c, options=OPTIONS, source=None, mount_class=Mount):
-        return mount_class(released.with_programs(c, self.directory), self.name, source or c.addresses(), options)
-
-    def switch(self, m, version):
-        def status():
-            return dict(line.split("=", 1) for line in Path(m.path(".holdfast/status")).read_text().splitlines())
-
-        before = status()
-        self.install(version)
-        m.process.signal(signal.SIGUSR2)
-        wait_for("the next daemon", 60, lambda: status()["restarts"] != before["restarts"])
-        after = status()
-        equal((after["version"], after["pid"]), (version_of(self.program), before["pid"]), "version and pid")
-        check(after["version"] != before["version"], f"the version is still {after['version']}")
 
 
 class HoldingProcess:

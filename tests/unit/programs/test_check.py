@@ -98,11 +98,12 @@ class Check(unittest.TestCase):
     def test_the_mount_prints_its_settings(self):
         self.assertEqual(
             self.printed(MOUNT, "source local\nttl 1m\nfiles\notlp http://me:s3cret@localhost/\n", "-o", "ttl=5s,rw"),
-            ["source local", "files", "otlp http://***@localhost/", "ttl 5s"])
+            ["source local", "files", "otlp http://***@localhost/", "ttl 5s",
+             "lost TERM", "lost_scope renewed", "grace 5s", "session_ttl 45s"])
 
     def test_no_break_spaces_separate_name_and_value(self):
-        self.assertEqual(self.printed(MOUNT, "\u00a0source\u00a0local\nttl\u00a0=\u00a05s\nfiles\u00a0# on\n"),
-                         ["source local", "ttl 5s", "files"])
+        self.assertEqual(self.printed(MOUNT, "\u00a0source\u00a0local\nttl\u00a0=\u00a05s\nnoprotect\u00a0# on\n"),
+                         ["source local", "ttl 5s", "noprotect"])
 
     def test_suspicious_values_are_reported(self):
         gateway = "listen 127.0.0.1:1\ncluster 127.0.0.1:1\npolicy policy.json\nissuer {}\naudience {}\n"
