@@ -85,8 +85,8 @@ static struct broken_lock *find(const struct fs *fs, struct bytes owner, uint64_
 static bool add(struct fs *fs, const struct broken_lock *lock, struct bytes owner, uint64_t place)
 {
     struct stop_confirm *c = fs->stop_confirm;
-    if (fs->closed || client_level(fs->client) < LOCK_LEVEL_STOPS ||
-        find(fs, owner, lock->lease) != NULL)
+    /* An older cluster has freed the lock, and a mount of its version could not read the record. */
+    if (fs->closed || !client_has_stop_holds(fs->client) || find(fs, owner, lock->lease) != NULL)
         return false;
     struct broken_lock *b = xmemdup(lock, sizeof *lock);
     b->fs = fs;

@@ -10,7 +10,7 @@ void break_command_init(const struct cli *cli, bool now, Hf__Command *ret)
     hf__command__init(ret);
     ret->op = LOCK_OP_BREAK;
     /* An older cluster always frees the lock immediately. */
-    ret->flags = now && client_level(cli->client) >= LOCK_LEVEL_STOPS ? LOCK_F_NOW : 0;
+    ret->flags = now && client_has_stop_holds(cli->client) ? LOCK_F_NOW : 0;
     cli_set_names(ret, "");
 }
 
@@ -29,7 +29,7 @@ int break_fail(struct cli *cli, const struct cli_result *r, const char *name)
 int break_report(const struct cli *cli, bool now, const char *locks, uint64_t free_in_ms, json_t *o)
 {
     char text[32];
-    if (!now && client_level(cli->client) < LOCK_LEVEL_STOPS)
+    if (!now && !client_has_stop_holds(cli->client))
         (void)cli_fail(
             0,
             "warning: %s did not wait for the holder to stop, because the cluster is below "

@@ -424,7 +424,7 @@ static int renew_or_release(
     RETURN_IF_FAILED(targets_connect(cli, opt, what, n, words, &t));
     if (!renews)
         RETURN_IF_FAILED(cli_await_level(cli, what));
-    if (!renews && client_level(cli->client) < LOCK_LEVEL_STOPS) {
+    if (!renews && !client_has_stop_holds(cli->client)) {
         RETURN_IF_FAILED(check_idle(cli, opt, &t));
     } else if (!renews) {
         command.flags = LOCK_F_IDLE;

@@ -167,7 +167,7 @@ int run_refuse_links(struct run *r)
         return EXIT_DONE;
     for (unsigned ms = 0; ms < HELLO_WAIT_MS && client_level(r->cli->client) == 0; ms++)
         cli_sleep(r->cli, 1);
-    if (client_level(r->cli->client) >= LOCK_LEVEL_STOPS)
+    if (client_has_stop_holds(r->cli->client))
         return EXIT_DONE;
     for (unsigned i = 0; i < (is_granted ? r->grant.n : r->n_words); i++) {
         unsigned word = is_granted ? r->grant.index[i] : i;

@@ -136,7 +136,7 @@ void run_abandon_owner(struct run *r)
 void run_confirm_unused(struct run *r)
 {
     r->may_be_broken = false;
-    for (unsigned i = 0; i < r->n_words && client_level(r->cli->client) >= LOCK_LEVEL_STOPS; i++)
+    for (unsigned i = 0; i < r->n_words && client_has_stop_holds(r->cli->client); i++)
         send_unawaited(r, LOCK_OP_CONFIRM_STOP, i, 0);
 }
 
@@ -455,7 +455,7 @@ void run_confirm_stop(struct run *r)
 {
     struct cli *cli = r->cli;
     Hf__Command command = HF__COMMAND__INIT;
-    if (client_level(cli->client) < LOCK_LEVEL_STOPS)
+    if (!client_has_stop_holds(cli->client))
         return;
     if (r->has_closed_session) {
         cli_close_client(cli);

@@ -176,7 +176,7 @@ static int send_break(struct target *t)
     ProtobufCBinaryData path = pack_binary(buf_bytes(&b->path));
     c.op = LOCK_OP_BREAK;
     /* An older cluster always frees the lock immediately. */
-    c.flags = b->now && client_level(b->gw->client) >= LOCK_LEVEL_STOPS ? LOCK_F_NOW : 0;
+    c.flags = b->now && client_has_stop_holds(b->gw->client) ? LOCK_F_NOW : 0;
     c.paths = &path;
     c.n_paths = 1;
     c.owner = pack_binary(buf_bytes(&b->owner));
