@@ -1,4 +1,4 @@
-// Hold a lock while the work runs. Mount with `protect` to stop it after a loss.
+// Hold a lock while the work runs. The mount stops the work after a loss.
 static class Hold
 {
     // The work receives the token and a check that throws after a loss.

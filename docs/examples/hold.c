@@ -1,5 +1,5 @@
 /* Hold a lock while the work runs.
- * Mount with `protect` to stop the work after a loss. */
+ * The mount stops the work after a loss. */
 #include <errno.h>
 #include <pthread.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 <?php
-// Hold a lock while the work runs. Mount with `protect` to stop it after a loss.
+// Hold a lock while the work runs. The mount stops the work after a loss.
 // The work receives the token and a check that throws after a loss. PHP reports errno only as text: the message ends
 // with "Resource temporarily unavailable" if the lock stays busy, and with "timed out" in an outage.
 function with_lock(string $name, callable $work): mixed

@@ -1,4 +1,4 @@
-# Hold a lock while the work runs. Mount with `protect` to stop it after a loss.
+# Hold a lock while the work runs. The mount stops the work after a loss.
 # This example uses flock on a default mount, because Timeout can leak the descriptor of an open that waits.
 require "timeout"
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Hold a lock while the work runs. Mount with `protect` to stop it after a loss.
+# Hold a lock while the work runs. The mount stops the work after a loss.
 exec 9<>/locks/.wait=30s/job || exit
 read -r token <&9 && ./work "$token"   # In ./work, "echo renew >&9" fails after a loss.
 status=$?

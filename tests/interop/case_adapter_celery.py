@@ -53,6 +53,9 @@ class Celery(Row):
     def command(self, app, host, at_least):
         return celery(app, app.root / host, at_least)
 
+    def periodic_command(self, app, host, every):
+        return celery(app, app.root / host, 1, every)
+
     def kill_worker(self, app, host):
         shell = app.task_pid(host)
         for pid in int(process_status(shell)[1]), shell:

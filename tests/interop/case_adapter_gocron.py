@@ -15,6 +15,9 @@ class Gocron(Row):
     def command(self, app, host, at_least):
         return gocron(app, app.root / host, at_least)
 
+    def periodic_command(self, app, host, every):
+        return gocron(app, app.root / host, 1, every)
+
 
 if __name__ == "__main__":
     run_case(lambda t: run_rows(t, Gocron))

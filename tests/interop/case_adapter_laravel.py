@@ -23,7 +23,7 @@ class Laravel(Row):
     def __init__(self, cluster, gateway):
         super().__init__(cluster, gateway)
         self.name, self.began = f"laravel-{self.kind}", time.time()
-        options = "protect,ttl=10m,session_ttl=10m,timeout=60s"
+        options = "ttl=10m,session_ttl=10m,timeout=60s"
         self.mounts = {host: cluster.mount(self.kind + host, options=f"host={host},{options}") for host in "ab"}
 
     def write_project(self, app, host, *tasks):
@@ -63,6 +63,14 @@ class Laravel(Row):
             self.artisan(app, host, "schedule:run", now).check_exit()
             wait_released(app)
         equal(app.runs(), ["a", "b"], f"the runs of {app.name} in two minutes")
+
+    def paused_host_does_not_repeat_the_run(self):
+        """Host b resumes a schedule:run of the first minute after host a has run the task in two minutes."""
+        app = self.project("paused", TASKS[self.kind])
+        for host, now in zip("aab", ["0:01:00", "0:02:00", "0:01:00"]):
+            self.artisan(app, host, "schedule:run", now).check_exit()
+            wait_released(app)
+        equal(app.runs(), ["a", "a"], f"the runs of {app.name} in two minutes")
 
     def test_daemon_that_a_task_started_does_not_keep_the_lock(self):
         app = self.project("daemon", TASKS[self.kind])
@@ -163,6 +171,7 @@ def wait_released(app):
 
 def main(t):
     t.need_fuse()
+    t.protects = True
     run_rows(t, Closure, Command, Background)
 
 

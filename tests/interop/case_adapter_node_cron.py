@@ -19,6 +19,13 @@ import cron from "node-cron";
 import { createRequire } from "node:module";
 const require = createRequire(import.meta.url);
 """
+PAUSE_BEFORE_LOCK = """
+const lock = Client.prototype.lock;
+Client.prototype.lock = function (...parts) {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1500);
+  return lock.apply(this, parts);
+};
+"""
 LOG_START = 'task.on("execution:started", () => console.log("task started"));\n'
 LOG_END = """
 task.on("task:stopped", () => console.log("task stopped"));
@@ -41,6 +48,15 @@ class Inline(Row):
 
     def command(self, app, host, at_least):
         return node_cron(app, app.root / host, at_least)
+
+    def paused_host_does_not_repeat_the_run(self):
+        """The scheduler stops after it has decided to run, and resumes when another host's lock would have expired."""
+        app = self.application("paused")
+        argv = self.command(app, "a", 1)
+        edit_main(app, "process.on(", PAUSE_BEFORE_LOCK + "process.on(")
+        scheduler = self.launch(app, "a", argv)
+        wait_for("the refusal of the late run", LIMIT_S, lambda: "it is so late" in scheduler.text() or app.runs())
+        equal(app.runs(), [], "the runs after the pause")
 
     def test_scheduler_exits_after_the_task_is_stopped_during_a_run(self):
         app = self.application("task-stopped")

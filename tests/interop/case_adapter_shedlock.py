@@ -15,6 +15,7 @@ JARS = [Path(f"/usr/share/java/{name}.jar") for name in
         ("commons-logging", *(f"spring3-{part}" for part in ("core", "beans", "context", "aop", "expression")))]
 LOCKS = """
 import holdfast.HoldfastClient;
+import java.time.Duration;
 import net.javacrumbs.shedlock.core.LockProvider;
 import org.springframework.context.annotation.Bean;
 
@@ -36,8 +37,9 @@ def write_beans(path):
     """Write the class Locks with the guide's statements, and with its annotation for the client."""
     annotation = re.search(r"`(@Bean.*?)`", (ROOT / "docs/guides/frameworks.md").read_text())
     check(annotation, "the guide shows no @Bean annotation for the client")
-    client, provider, *_ = snippet("LockProvider", {'"shop"': 'System.getProperty("service")'}).splitlines()
-    path.write_text(LOCKS % (annotation[1], client, provider))
+    changes = {'"shop"': 'System.getProperty("service")', "ofMinutes(1)": 'ofSeconds(Long.getLong("every", 1))'}
+    client, provider, period, *_ = snippet("LockProvider", changes).splitlines()
+    path.write_text(LOCKS % (annotation[1], client, f"{provider}\n{period}"))
     return path
 
 
@@ -57,6 +59,9 @@ class ShedLock(Row):
 
     def command(self, app, host, at_least):
         return [*self.java, f"-Dservice={app.name}", "Service", str(at_least), self.first_bean]
+
+    def periodic_command(self, app, host, every):
+        return [*self.java, f"-Dservice={app.name}", f"-Devery={every}", "Service", "1", self.first_bean]
 
     def test_graceful_stop_keeps_the_lock_in_the_other_order_of_the_beans(self):
         self.first_bean = "client"

@@ -4,6 +4,8 @@ import holdfast.LockLostException;
 import holdfast.LockOptions;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
+import java.util.HashMap;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
@@ -14,7 +16,10 @@ import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
 
 /**
- * A ShedLock provider that renews a lock until its task returns. It does not depend on the hosts' clocks.
+ * A ShedLock provider that renews a lock until its task returns. Exclusion does not depend on the hosts' clocks.
+ *
+ * <p>ShedLock does not pass a task's schedule, so declare it with {@link #withPeriod}. Otherwise a host that was paused
+ * for longer than {@code lockAtLeastFor} repeats the run that it has missed.
  *
  * <p>Unlike other providers, this one keeps the lock at {@code lockAtMostFor}, because the task may still be running,
  * and logs a warning. Always unlock, and use {@code lockAtLeastFor} to keep a lock for a fixed time. {@code extend}
@@ -40,6 +45,7 @@ public final class HoldfastLockProvider implements ExtensibleLockProvider {
     private final String directory;
     private final Duration ttl;
     private final boolean interruptOverdue;
+    private final Map<String, LockOptions> periodic; // By the name of the task.
 
     /**
      * Creates a provider whose locks are in {@code directory} and have a TTL of 30 seconds. Give each service its own
@@ -51,10 +57,11 @@ public final class HoldfastLockProvider implements ExtensibleLockProvider {
 
     /** Creates a provider whose locks are in {@code directory}. A killed task keeps its lock for up to {@code ttl}. */
     public HoldfastLockProvider(HoldfastClient client, String directory, Duration ttl) {
-        this(client, directory, ttl, false);
+        this(client, directory, ttl, false, Map.of());
     }
 
-    private HoldfastLockProvider(HoldfastClient client, String directory, Duration ttl, boolean interruptOverdue) {
+    private HoldfastLockProvider(HoldfastClient client, String directory, Duration ttl, boolean interruptOverdue,
+            Map<String, LockOptions> periodic) {
         if (Objects.requireNonNull(directory, "directory").isBlank()) {
             throw new IllegalArgumentException(
                     "cannot create the lock provider: the directory is empty; pass the name of your service");
@@ -63,6 +70,14 @@ public final class HoldfastLockProvider implements ExtensibleLockProvider {
         this.directory = directory;
         this.ttl = Objects.requireNonNull(ttl, "ttl");
         this.interruptOverdue = interruptOverdue;
+        this.periodic = periodic;
+    }
+
+    /** Returns a provider that runs the named task at most once in each period. See {@link LockOptions#every}. */
+    public HoldfastLockProvider withPeriod(String task, Duration every, Duration offset) {
+        var tasks = new HashMap<>(periodic);
+        tasks.put(task, LockOptions.defaults().every(every, offset));
+        return new HoldfastLockProvider(client, directory, ttl, interruptOverdue, tasks);
     }
 
     /**
@@ -70,14 +85,14 @@ public final class HoldfastLockProvider implements ExtensibleLockProvider {
      * returns. An interrupt aborts a write to a {@code FileChannel}, but may not end a read from a {@code Socket}.
      */
     public HoldfastLockProvider withInterruptAtMostFor() {
-        return new HoldfastLockProvider(client, directory, ttl, true);
+        return new HoldfastLockProvider(client, directory, ttl, true, periodic);
     }
 
     /** Returns an empty result only if the lock is busy. Errors are the client's exceptions, not LockException. */
     @Override
     public Optional<SimpleLock> lock(LockConfiguration task) {
         String name = directory + "/" + HoldfastClient.key(task.getName());
-        var defaults = LockOptions.defaults().ttl(ttl);
+        var defaults = periodic.getOrDefault(task.getName(), LockOptions.defaults()).ttl(ttl);
         var options = minimum(task.getLockAtLeastFor()).map(defaults::atLeast).orElse(defaults);
         Thread thread = isCalledByExecutor() ? Thread.currentThread() : null;
         try {

@@ -125,6 +125,8 @@ final class Driver {
         options = has("wait") ? options.waitFor(seconds(text("wait"))) : options;
         options = has("atLeast") ? options.atLeast(seconds(text("atLeast"))) : options;
         options = has("atMost") ? options.atMost(seconds(text("atMost"))) : options;
+        options = has("every") ? options.every(seconds(text("every")), seconds(has("offset") ? text("offset") : "0"))
+            : options;
         options = has("limit") ? options.limit(job.get("limit").getAsInt()) : options;
         return options.releaseOnFailure(has("releaseOnFailure"));
     }

@@ -26,7 +26,7 @@ type jobFields struct {
 	Owner, Guard                                                 string
 	Fence                                                        int64
 	Count                                                        *int
-	TTL, Wait, Timeout, AtLeast, AtMost                          float64
+	TTL, Wait, Timeout, AtLeast, AtMost, Every, Offset           float64
 	Waits                                                        []float64
 	Shared, Prefix, Fail, Failed, ReleaseOnFailure               bool
 	Limit                                                        int
@@ -58,7 +58,7 @@ func run() error {
 	defer stop()
 	options := holdfast.Options{
 		TTL: seconds(job.TTL), Wait: seconds(job.Wait), Shared: job.Shared, Limit: job.Limit, Note: job.Note,
-		AtMost: seconds(job.AtMost), AtLeast: seconds(job.AtLeast),
+		AtMost: seconds(job.AtMost), AtLeast: seconds(job.AtLeast), Every: seconds(job.Every), Offset: seconds(job.Offset),
 	}
 	switch job.Op {
 	case "get", "details":
@@ -99,6 +99,7 @@ func run() error {
 	case "run_once":
 		once := holdfast.OnceOptions{AtLeast: seconds(job.AtLeast), TTL: options.TTL, Note: job.Note}
 		once.AtMost, once.ReleaseOnFailure = options.AtMost, job.ReleaseOnFailure
+		once.Every, once.Offset = options.Every, options.Offset
 		ran, err := client.RunOnce(ctx, job.Name, once, func(lock *holdfast.Lock) error {
 			if serve(lock, fmt.Sprint(lock.Token())); job.Fail {
 				return holdfast.ErrBusy

@@ -13,7 +13,7 @@ from typing import Any
 import holdfast
 
 JOB = json.loads(sys.argv[1])
-OPTIONS = {key: JOB[key] for key in ("ttl", "wait", "shared", "limit", "note") if key in JOB}
+OPTIONS = {key: JOB[key] for key in ("ttl", "wait", "shared", "limit", "note", "every", "offset") if key in JOB}
 OPTIONS.update({name: JOB[key] for key, name in (("atLeast", "at_least"), ("atMost", "at_most"),
                                                  ("releaseOnFailure", "release_on_failure")) if key in JOB})
 CONFIG: dict[str, Any] = {

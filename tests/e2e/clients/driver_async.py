@@ -27,6 +27,17 @@ async def close_at_eof(watch: holdfast.AsyncWatch) -> None:
 
 
 async def serve(lock: holdfast.AsyncLock | holdfast.AsyncLockSet) -> None:
+    """Work until the end of the input, as the other drivers do, also if a loss cancels the block."""
+    work = asyncio.create_task(execute_commands(lock))
+    try:
+        await asyncio.shield(work)
+    except asyncio.CancelledError:
+        if lock.lost.is_set():
+            await work
+        raise
+
+
+async def execute_commands(lock: holdfast.AsyncLock | holdfast.AsyncLockSet) -> None:
     report_held(lock)
     reporter = asyncio.create_task(report_loss(lock.lost))
     async for line in await open_stdin():

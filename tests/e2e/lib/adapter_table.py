@@ -5,15 +5,18 @@ the methods in COLUMNS.  tests/deploy/frameworks runs rows against the framework
 import contextlib
 import os
 import signal
+import time
 
 from cluster import check, equal, wait_for
 from frameworks import LIMIT_S, Application
 from gateway import PATIENT, Gateway
 
 COLUMNS = ("killed_worker_releases_the_lock", "graceful_stop_keeps_the_lock_until_the_run_ends",
-           "late_host_does_not_repeat_the_run", "second_service_runs_a_task_of_the_same_name")
+           "late_host_does_not_repeat_the_run", "paused_host_does_not_repeat_the_run",
+           "second_service_runs_a_task_of_the_same_name")
 # A client's lock that is no longer renewed lasts at least 20 s, so a lock that ends sooner was released.
 RELEASE_S = 15
+LONG_PERIOD_S = 14 * 86400
 
 
 class Row:
@@ -32,6 +35,10 @@ class Row:
 
         About once per second, the scheduler either runs `sh work` as the task "report" or prints "task skipped".
         Its locks are in the directory app.name.  A run excludes other runs for at least `at_least` seconds."""
+        raise NotImplementedError
+
+    def periodic_command(self, app, host, every):
+        """Like command(), for a task that holds its lock for a second and has the period `every`."""
         raise NotImplementedError
 
     def kill_worker(self, app, host):
@@ -104,6 +111,16 @@ class Row:
         scheduler.wait(LIMIT_S)
         wait_skips(self.start(app, "b", at_least=600), 3)
         equal(app.runs(), ["a"], f"the runs of {app.name} in one period")
+
+    def paused_host_does_not_repeat_the_run(self):
+        """After a pause, a scheduler fires when the lock of the period's run has expired.  Here it does so repeatedly."""
+        app, first = self.application("paused"), (time.time() - 1) // LONG_PERIOD_S
+        scheduler = self.launch(app, "a", self.periodic_command(app, "a", LONG_PERIOD_S))
+        app.wait_runs(1)
+        wait_for("the end of the run's lock", LIMIT_S, lambda: not app.locks())
+        wait_skips(scheduler, 3)
+        periods = (time.time() + 1) // LONG_PERIOD_S - first + 1
+        check(len(app.runs()) <= periods, f"{app.name} ran {len(app.runs())} times in {periods:g} periods")
 
     def second_service_runs_a_task_of_the_same_name(self):
         apps = [self.application("shop"), self.application("billing")]

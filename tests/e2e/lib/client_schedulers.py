@@ -55,10 +55,11 @@ func main() {
 TASK_NAME = '"../daily report: https://shop"'
 
 
-def celery(app, project, at_least):
+def celery(app, project, at_least, every=1):
+    changes = {"shop": app.name, "every=60": f"every={every}", "at_least=50": f"at_least={at_least}"}
     (project / "queue").mkdir()
     (project / "settings.py").write_text(SETTINGS + snippet("CELERY_BEAT", {"crontab()": "1"}))
-    (project / "tasks.py").write_text(CELERY + snippet("@app.task", {"shop": app.name, "50": str(at_least)}))
+    (project / "tasks.py").write_text(CELERY + snippet("@app.task", changes))
     return ["env", f"PYTHONPATH={ROOT}/tools/clients/python", sys.executable, "-B", "-m", "celery", "-A", "tasks",
             "worker", "--beat", "-c", "2", "--without-mingle", "--without-gossip", "--without-heartbeat"]
 
@@ -74,8 +75,8 @@ def node_cron(app, project, at_least, task=AWAITED_WORK):
     return ["node", "main.cjs"]
 
 
-def gocron(app, project, at_least):
-    changes = {"shop": app.name, "50": str(at_least), '"report"': TASK_NAME}
+def gocron(app, project, at_least, every=1):
+    changes = {"shop": app.name, "50": str(at_least), "time.Minute": f"{every} * time.Second", '"report"': TASK_NAME}
     (project / "main.go").write_text(GO % snippet("gocron", changes))
     replace = [f"-replace={GO_MODULE}={ROOT}/tools/clients/go",
                f"-replace=github.com/go-co-op/gocron/v2={FIXTURES}/gocron"]

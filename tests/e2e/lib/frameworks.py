@@ -78,7 +78,9 @@ class Application:
         return int((self.root / host / "pid").read_text())
 
     def locks(self):
-        return self.gateway.get(f"/locks?prefix={self.name}/").json["locks"]
+        """Return the application's locks, without the claims of periods."""
+        locks = self.gateway.get(f"/locks?prefix={self.name}/").json["locks"]
+        return [lock for lock in locks if ".period-" not in lock["lock_id"]]
 
     def expiry(self):
         """Return the time at which the application's only lock expires, or 0 if it is free."""

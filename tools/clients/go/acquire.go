@@ -35,13 +35,19 @@ type Options struct {
 	// AtLeast, if set, keeps the lock this long after the grant (100 ms to 30 days), even after Release
 	// or a crash. The history lists the hold as a scheduled job.
 	AtLeast time.Duration
+	// Every, if set, grants the lock only once in each period of this length (1 second to 15 days), so
+	// that a host that was paused does not repeat a scheduled run. For further calls in the period, the
+	// lock is busy. Sets and pools reject this option.
+	Every time.Duration
+	// Offset makes the periods start this long after the multiples of Every in Unix time.
+	Offset time.Duration
 }
 
 // Lock acquires the lock name. Locks are not reentrant: each call is a new owner. ctx cancels the
 // acquisition, but does not release a lock that is held. The error wraps ErrBusy, ErrUnavailable, a
 // *StatusError or the error of ctx, if one of them applies.
 func (c *Client) Lock(ctx context.Context, name string, options Options) (*Lock, error) {
-	l, err := c.acquire(ctx, acquirePath, request{LockID: name}, []string{name}, options)
+	l, err := c.acquireInPeriod(ctx, request{LockID: name}, options)
 	if err != nil {
 		return nil, fmt.Errorf("cannot acquire %q: %w", name, err)
 	}
@@ -98,6 +104,9 @@ func randomID() (string, error) {
 func (c *Client) acquire(
 	ctx context.Context, path string, body request, names []string, options Options,
 ) (*lease, error) {
+	if options.Every != 0 || options.Offset != 0 {
+		return nil, errors.New("Every and Offset apply to only one name: use Lock or RunOnce")
+	}
 	l, err := c.newLease(names, "", options.TTL)
 	if err != nil {
 		return nil, err

@@ -53,6 +53,7 @@ type lease struct {
 
 	// A job has these. Before the time keepUntil, the lease is not released.
 	atLeast, keepUntil time.Duration
+	claim              *lease // The detached lease of the job's period, if any.
 
 	defersResult bool        // RunOnce reports the result, even if the work releases the lock earlier.
 	failed       atomic.Bool // ReleaseFailed has released the lock.
@@ -130,9 +131,7 @@ func (l *lease) release(failed bool) error {
 func (l *lease) stop() (time.Duration, error) {
 	l.starter.Stop()
 	left, state := l.update(func() { l.err = ErrReleased })
-	if state != ErrReleased {
-		return now() + cleanupTime, state
-	}
+	// A broken lock waits for its release, so a loss does not shorten the time limit.
 	return now() + clamp(left, cleanupTime, l.client.timeout), state
 }
 

@@ -12,6 +12,9 @@ type OnceOptions struct {
 	// AtLeast is how long the lock stays held, even if the work is short or the process crashes: 100 ms
 	// to 30 days. Choose more than the spread of the hosts' start times, and less than the job's period.
 	AtLeast time.Duration
+	// Every and Offset are as in Options. Set Every to the job's period, or a host that was paused for
+	// longer than AtLeast repeats the run.
+	Every, Offset time.Duration
 	// TTL is the length of the lease while the work runs. The default is 30 seconds.
 	TTL time.Duration
 	// Note is text that other clients see with the lock (at most 256 bytes).
@@ -29,8 +32,10 @@ type OnceOptions struct {
 func (c *Client) RunOnce(
 	ctx context.Context, name string, options OnceOptions, work func(*Lock) error,
 ) (ran bool, err error) {
-	l, err := c.acquire(ctx, acquirePath, request{LockID: name, Job: "scheduled"}, []string{name},
-		Options{TTL: options.TTL, Note: options.Note, AtMost: options.AtMost, AtLeast: options.AtLeast})
+	l, err := c.acquireInPeriod(ctx, request{LockID: name, Job: "scheduled"}, Options{
+		TTL: options.TTL, Note: options.Note, AtMost: options.AtMost, AtLeast: options.AtLeast,
+		Every: options.Every, Offset: options.Offset,
+	})
 	if errors.Is(err, ErrBusy) {
 		return false, nil
 	} else if err != nil {
@@ -52,10 +57,16 @@ func (c *Client) RunOnce(
 func (l *lease) finish(failed, releaseOnFailure, wasReleased bool) (err error) {
 	rest := l.keepUntil - now()
 	end, state := l.stop()
-	if state == errDetached || wasReleased && rest <= 0 {
+	if state == errDetached {
 		return nil
 	}
 	failed = failed || l.failed.Load() || state != ErrReleased
+	if failed && releaseOnFailure && l.claim != nil {
+		defer l.claim.releaseClaim()
+	}
+	if wasReleased && rest <= 0 {
+		return nil
+	}
 	result := l.result(failed)
 	if rest > 0 && !(failed && releaseOnFailure) {
 		err = l.keep(end, result, clamp(rest, 10*time.Millisecond, forever))

@@ -61,6 +61,8 @@ type lockFields struct {
 	Limit          int
 	Note           *string
 	Holds          []lockFields
+	Stopping       bool
+	ExpiresAt      string `json:"expires_at"`
 }
 
 // pollFields is decoded separately, because the cursor of a listing is a string.
@@ -85,7 +87,6 @@ type response struct {
 	Type, Detail, Field   string
 	Queued, Delayed, Lost bool
 	Generation            string
-	ExpiresAt             string `json:"expires_at"`
 	Waiters               int
 
 	poll             pollFields

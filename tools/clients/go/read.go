@@ -36,7 +36,7 @@ type LockInfo struct {
 	Waiters int
 }
 
-// Get reads the holders, expiry and number of waiters of the lock name. It returns nil if the lock is free.
+// Get reads the holders, expiry and number of waiters of the lock name. It returns nil if it has no holder.
 func (c *Client) Get(ctx context.Context, name string) (*LockInfo, error) {
 	var r *response
 	get := func(path string) (_ *response, err error) {
@@ -48,7 +48,7 @@ func (c *Client) Get(ctx context.Context, name string) (*LockInfo, error) {
 		return nil, fmt.Errorf("cannot read %q: %w", name, err)
 	}
 	if info != nil {
-		info.ExpiresAt, _ = time.Parse(time.RFC3339, r.ExpiresAt)
+		info.ExpiresAt, _ = time.Parse(time.RFC3339, r.holds()[0].ExpiresAt)
 		info.Waiters = r.Waiters
 	}
 	return info, nil
@@ -73,9 +73,23 @@ func listPath(prefix string, limit int) string {
 	return fmt.Sprintf("/locks?prefix=%s&limit=%d", url.QueryEscape(prefix), limit)
 }
 
-func (f lockFields) info() *LockInfo {
+// holds omits broken holds, which only keep the lock from moving until their holders have stopped.
+func (f lockFields) holds() (holds []lockFields) {
 	if len(f.Holds) == 0 {
 		f.Holds = []lockFields{f}
+	}
+	for _, hold := range f.Holds {
+		if !hold.Stopping {
+			holds = append(holds, hold)
+		}
+	}
+	return holds
+}
+
+// info returns nil if the lock has no holder.
+func (f lockFields) info() *LockInfo {
+	if f.Holds = f.holds(); len(f.Holds) == 0 {
+		return nil
 	}
 	holders := make([]Holder, len(f.Holds))
 	for i, hold := range f.Holds {
@@ -117,7 +131,9 @@ func readPrefix(get getter, prefix string) (map[string]*LockInfo, error) {
 			return nil, r.err()
 		}
 		for _, lock := range r.Locks {
-			locks[lock.LockID] = lock.info()
+			if info := lock.info(); info != nil {
+				locks[lock.LockID] = info
+			}
 			// A listing has only the first holder. It escapes invalid UTF-8, and a read does not find the escaped name.
 			if lock.HoldCount > 1 {
 				if info, err := readLock(get, lock.LockID); err != nil {

@@ -56,7 +56,17 @@ export interface LockOptions {
   signal?: AbortSignal;
 }
 
-export interface OnceOptions extends Pick<LockOptions, "ttl" | "note" | "atMost" | "signal"> {
+export interface PeriodOptions {
+  /**
+   * Grant the lock only once in each period of this length (1 second to 15 days), so that a host that was paused does
+   * not repeat a scheduled run.  For further calls in the period, the lock is busy.
+   */
+  every?: number;
+  /** Periods start this long after the multiples of `every` in Unix time.  Default: 0. */
+  offset?: number;
+}
+
+export interface OnceOptions extends PeriodOptions, Pick<LockOptions, "ttl" | "note" | "atMost" | "signal"> {
   /**
    * The minimum time for which the lock stays held (0.1 seconds to 30 days).  Choose more than the spread of the hosts'
    * start times and less than the job's period.
@@ -170,12 +180,12 @@ export class Client {
    * Acquires a lock.  Locks are not reentrant: each call is a new owner.  Rejects with LockBusyError,
    * UnavailableError, or HoldfastError if the gateway rejects the request.
    */
-  lock(name: string, options?: LockOptions): Promise<Lock>;
+  lock(name: string, options?: LockOptions & PeriodOptions): Promise<Lock>;
   /**
    * Acquires a lock, runs `work` and releases the lock.  Rejects with LockLostError if the lock was lost, unless
    * `work` throws its own error.  Any other failure to release is only a process warning.
    */
-  withLock<T>(name: string, options: LockOptions, work: (lock: Lock) => T | Promise<T>): Promise<T>;
+  withLock<T>(name: string, options: LockOptions & PeriodOptions, work: (lock: Lock) => T | Promise<T>): Promise<T>;
   /** Acquires up to 16 locks, all or none.  The order of the names cannot cause a deadlock.  Fails like lock(). */
   lockAll(names: readonly string[], options?: LockOptions): Promise<LockSet>;
   /** Acquires one free lock of a pool of up to 64.  `name` identifies it.  Fails like lock(). */
@@ -194,7 +204,7 @@ export class Client {
    * another call has adopted it and not detached it.  This process can repeat a failed call.
    */
   adopt(name: string, owner: string, token: number, options?: AdoptOptions): Promise<Lock>;
-  /** Reads the holders, expiry and number of waiters of a lock.  Resolves to null if it is free. */
+  /** Reads the holders, expiry and number of waiters of a lock.  Resolves to null if it has no holder. */
   get(name: string, options?: { signal?: AbortSignal }): Promise<LockDetails | null>;
   /**
    * Yields the present state, and then the newest state after each change; short-lived states can be skipped.  About 5

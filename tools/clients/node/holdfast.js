@@ -10,6 +10,7 @@ const {
 const { Gateways } = require("./lib/gateways");
 const { key } = require("./lib/key");
 const { Lock, LockSet, dispose } = require("./lib/lease");
+const { acquireInPeriod } = require("./lib/period");
 const { detailsOf, readLock } = require("./lib/read");
 const { Watch } = require("./lib/watch");
 
@@ -17,6 +18,7 @@ const { Watch } = require("./lib/watch");
 /** @typedef {import("./holdfast").Lock} PublicLock */
 /** @typedef {import("./holdfast").LockOptions} LockOptions */
 /** @typedef {import("./holdfast").OnceOptions} OnceOptions */
+/** @typedef {import("./holdfast").PeriodOptions} PeriodOptions */
 
 /**
  * Runs `work`, and then releases `lock`.
@@ -47,9 +49,9 @@ class Client {
     Object.defineProperty(this, "_gateways", { enumerable: false });
   }
 
-  /** @param {string} name @param {LockOptions} options @returns {Promise<PublicLock>} */
+  /** @param {string} name @param {LockOptions & PeriodOptions} options @returns {Promise<PublicLock>} */
   async lock(name, options = {}) {
-    return new Lock(this._gateways, await acquire(this._gateways, { lock_id: name }, options));
+    return new Lock(this._gateways, await acquireInPeriod(this._gateways, name, options));
   }
 
   /** @param {readonly string[]} names @param {LockOptions} options */
@@ -88,13 +90,13 @@ class Client {
   /** @param {string} name @param {OnceOptions} options @param {(lock: PublicLock) => unknown} work */
   async runOnce(name, options, work) {
     if (typeof work !== "function") throw new TypeError("invalid arguments: expected runOnce(name, options, work)");
-    checkOptions(options, ["atLeast", "atMost", "releaseOnFailure", "ttl", "note", "signal"]);
+    checkOptions(options, ["atLeast", "atMost", "every", "offset", "releaseOnFailure", "ttl", "note", "signal"]);
     const { atLeast, ttl = 30, releaseOnFailure = false, ...rest } = options, failed = `cannot acquire "${name}"`;
     checkDuration(failed, "atLeast", atLeast);
     checkDuration(failed, "ttl", ttl);
     let grant;
     try {
-      grant = await acquire(this._gateways, { lock_id: name }, { ttl, atLeast, ...rest });
+      grant = await acquireInPeriod(this._gateways, name, { ttl, atLeast, ...rest });
     } catch (error) {
       if (error instanceof LockBusyError) return false;
       throw error;

@@ -16,6 +16,7 @@ const { CLEANUP, detailOf } = require("./gateways");
  * @property {number} [atMost]
  * @property {number} [atLeast] The period of a job.
  * @property {boolean} [defersResult] runOnce() reports the result, even if the work releases the lock earlier.
+ * @property {Lock} [claim] The detached lease of a job's period.
  * @property {string} [adopter] The ID under which this process has adopted the lease.
  * @property {Fields} [openTicket] The ticket of a grant that a poll has delivered.  Unless the release names it, a late
  *   copy of the acquire can take the lock again.
@@ -69,6 +70,8 @@ async function dispose(release) {
 class Lease {
   // These fields are private: logging a lock must not print credentials, and JSON.stringify() fails on a timer.
   #gateways;
+  /** @type {Lock | undefined} */
+  #claim;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer;
 
@@ -81,6 +84,7 @@ class Lease {
     this._label = quote(holds.map((hold) => hold.lock_id));
     this._ttl = ttl;
     this._adopter = adopter;
+    this.#claim = grant.claim;
     this._openTicket = openTicket;
     this._mayRelease = true;
     this._releaseFinishesJob = Boolean(atLeast) && !defersResult;
@@ -182,12 +186,20 @@ class Lease {
    */
   async _finish(threw, releaseOnFailure) {
     const wasHeld = !this._released, keep = this._periodEnd - now();
-    if (this._outcome === "detached" || (!wasHeld && keep <= 0)) return;
+    if (this._outcome === "detached") return;
     const { end, loss } = this._beginRelease(), failed = threw || this._failed || Boolean(loss);
     const result = this._result(failed);
     const keeps = keep > 0 && !(failed && releaseOnFailure);
-    const error = await (keeps ? this._keep(end, result, keep) : this._releaseHolds(end, result)).catch((e) => e);
+    const error = (wasHeld || keep > 0) &&
+      await (keeps ? this._keep(end, result, keep) : this._releaseHolds(end, result)).catch((e) => e);
+    if (failed && releaseOnFailure) await this.#claim?._releaseClaim();
     if (wasHeld && (loss || error)) throw loss || error;
+  }
+
+  /** Lets another host run the job in the period that this lease claims.  After a failure, no host can. */
+  async _releaseClaim() {
+    this._beginRelease();
+    await this._releaseHolds(now() + CLEANUP).catch(() => {});
   }
 
   /** @param {boolean} failed */
@@ -197,7 +209,9 @@ class Lease {
 
   _beginRelease() {
     this._released = true;
-    const end = now() + Math.max(CLEANUP, Math.min(this._remaining(), this.#gateways.timeout));
+    this._remaining(); // A deadline that has just passed is a loss.
+    // A broken lock waits for its release, so a loss does not shorten this time.
+    const end = Math.max(now() + CLEANUP, Math.min(...this._deadlines, now() + this.#gateways.timeout));
     this._stop("released");
     return { end, loss: this._outcome instanceof LockLostError && this._outcome };
   }

@@ -49,9 +49,15 @@ function limitOf(holds) {
   return limit < Infinity ? { limit } : {};
 }
 
+/**
+ * Omits broken holds, which only keep the lock from moving until their holders have stopped.
+ * @param {import("./gateways").Fields} lock
+ */
+const holdsOf = (lock) => (Array.isArray(lock.holds) ? lock.holds : [lock]).filter((hold) => !hold.stopping);
+
 /** @param {import("./gateways").Fields} lock @returns {LockInfo} */
 function infoOf(lock) {
-  const holds = Array.isArray(lock.holds) ? lock.holds : [lock];
+  const holds = holdsOf(lock);
   const holders = Object.freeze(holds.map((hold) => Object.freeze({
     owner: hold.owner_id || "", token: hold.version, shared: hold.mode === "shared", note: hold.note,
     ...limitOf([hold]),
@@ -66,7 +72,7 @@ function infoOf(lock) {
  * @param {import("./gateways").Fields} lock @returns {import("../holdfast").LockDetails}
  */
 function detailsOf(lock) {
-  const expiresAt = lock.expires_at ? new Date(String(lock.expires_at)) : null;
+  const expiry = holdsOf(lock)[0].expires_at, expiresAt = expiry ? new Date(String(expiry)) : null;
   return Object.freeze({ ...infoOf(lock), expiresAt, waiters: Number(lock.waiters) || 0 });
 }
 
@@ -77,7 +83,7 @@ function detailsOf(lock) {
 async function readLock(get, name, parse) {
   const reply = await get(lockPath(name));
   if (reply.body.type === FREE) return null;
-  if (reply.status === 200 && reply.body.version) return parse(reply.body);
+  if (reply.status === 200 && reply.body.version) return holdsOf(reply.body).length ? parse(reply.body) : null;
   throw new HoldfastError(`cannot read "${name}": ${detailOf(reply)}`, reply.status);
 }
 
@@ -103,7 +109,7 @@ async function readPrefix(get, prefix) {
     for (const lock of reply.body.locks) {
       // A listing has only the first holder.  It escapes invalid UTF-8, and a read does not find the escaped name.
       const info = lock.n_holds > 1 && (await readLock(get, lock.lock_id, infoOf).catch(ignoreRefusal));
-      locks.set(lock.lock_id, info || infoOf(lock));
+      if (info || !lock.stopping) locks.set(lock.lock_id, info || infoOf(lock));
     }
     if (!reply.body.cursor) return locks;
     cursor = "&cursor=" + encodeURIComponent(String(reply.body.cursor));

@@ -7,5 +7,6 @@ def report(lock: holdfast.Lock) -> None:
 
 
 # The lock stays held for ten minutes, so a host whose clock is late skips the job.
-if not holdfast.Client().run_once("jobs/report", report, at_least=600):
+# A host that was paused skips it because the hour is claimed.
+if not holdfast.Client().run_once("jobs/report", report, at_least=600, every=3600):
     print("skipped")

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, TypeVar, overload
 
-from . import _scheduler
+from . import _period, _scheduler
 from ._acquire import Acquisition, Adoption
 from ._gateways import Gateways
 from ._lease import Lease, report_release_error
@@ -46,7 +46,8 @@ class Client:
         self._gateways = Gateways(url, token, basic_auth, ca_file, timeout)
 
     def lock(self, name: str, *, ttl: float = 30, wait: float = 0, shared: bool = False, limit: int | None = None,
-             note: str = "", at_most: float | None = None, at_least: float | None = None) -> Lock:
+             note: str = "", at_most: float | None = None, at_least: float | None = None, every: float | None = None,
+             offset: float = 0) -> Lock:
         """Acquire the lock `name` and return it.  Locks are not reentrant: each call is a new owner.
 
         ttl:     Length of the lease (at least 0.1).  The lock outlives a crashed holder by at most this long.
@@ -57,12 +58,15 @@ class Client:
         at_most: After holding the lock this long, stop renewing it and report it as lost.
         at_least: Keep the lock this long after the grant (0.1 seconds to 30 days), even after release() or a crash.
                  The history lists the hold as a scheduled job, which fails if its `with` block raises.
+        every:   Grant the lock only once in each period of this length (1 second to 15 days), so that a host that
+                 was paused does not repeat a scheduled run.  Further calls in the period raise LockBusy.
+        offset:  Periods start this long after the multiples of `every` in Unix time.
 
         Raises LockBusy, Unavailable, or Error if the gateway rejects the request.
         """
         reject_async_caller(name)
         acquisition = Acquisition.one(self._gateways, name, ttl, wait, shared, limit, note, at_most, at_least)
-        return acquisition.run_blocking(Lock)
+        return _period.acquire_blocking(acquisition, Lock, every, offset)
 
     def lock_all(self, names: Iterable[str], *, ttl: float = 30, wait: float = 0, shared: bool = False,
                  limit: int | None = None, note: str = "", at_most: float | None = None,
@@ -105,19 +109,22 @@ class Client:
         return Adoption(self._gateways, name, owner, token, ttl, at_most).run_blocking(Lock)
 
     def run_once(self, name: str, work: Callable[[Lock], object], *, at_least: float, ttl: float = 30,
-                 note: str = "", at_most: float | None = None, release_on_failure: bool = False) -> bool:
+                 note: str = "", at_most: float | None = None, release_on_failure: bool = False,
+                 every: float | None = None, offset: float = 0) -> bool:
         """Call work(lock) and return True, or return False if another client holds the lock `name`.
 
         The lock stays held for `at_least` seconds, even if `work` fails or the process exits, so other hosts skip the
         same scheduled run.  With `release_on_failure`, an exception or a loss releases it, so that a retry can run.
+        Set `every` to the schedule's period, or a host that was paused for longer than `at_least` repeats the run.
         The other options are those of lock().  Raises LockLost if the lock was lost before `work` returned.
         """
         reject_async_caller(name)
         misuse = f"cannot run {name!r}: holdfast.Client does not await the work: use holdfast.AsyncClient"
         if inspect.iscoroutinefunction(work):
             raise TypeError(misuse)
+        acquisition = Acquisition.once(self._gateways, name, work, at_least, ttl, note, at_most)
         try:
-            lock = Acquisition.once(self._gateways, name, work, at_least, ttl, note, at_most).run_blocking(Lock)
+            lock = _period.acquire_blocking(acquisition, Lock, every, offset)
         except LockBusy:
             return False
         try:
@@ -132,7 +139,7 @@ class Client:
         return True
 
     def get(self, name: str) -> LockInfo | None:
-        """Return the holders, expiry and number of waiters of the lock `name`, or None if it is free."""
+        """Return the holders, expiry and number of waiters of the lock `name`, or None if it has no holder."""
         return read_blocking(self._gateways, name)
 
     def watch(self, name: str, prefix: bool = False) -> Watch:
@@ -203,6 +210,8 @@ class _Held:
             self._lease.release_blocking(failed)
 
     def __enter__(self: H) -> H:
+        if self._lease.is_lost():  # Python does not call __exit__() after an exception here.
+            self.release()
         self.check()
         return self
 

@@ -35,10 +35,16 @@ def _path(name: str, suffix: str = "") -> str:
     return "/locks/" + quote(name) + suffix
 
 
-def _parse_lock(entry: dict[str, Any]) -> LockInfo:
-    return LockInfo(entry["lock_id"], tuple(
+def _holds(entry: dict[str, Any]) -> list[dict[str, Any]]:
+    """Omit broken holds, which only keep the lock from moving until their holders have stopped."""
+    return [hold for hold in entry.get("holds") or [entry] if not hold.get("stopping")]
+
+
+def _parse_lock(entry: dict[str, Any]) -> LockInfo | None:
+    holders = tuple(
         Holder(hold["owner_id"] or "", hold["version"], hold["mode"] == "shared", hold["note"], hold.get("limit"))
-        for hold in entry.get("holds") or [entry]))
+        for hold in _holds(entry))
+    return LockInfo(entry["lock_id"], holders) if holders else None
 
 
 def _parse_read(failed: str, response: Response) -> LockInfo | None:
@@ -52,9 +58,11 @@ def _parse_read(failed: str, response: Response) -> LockInfo | None:
 
 def _parse_get(failed: str, response: Response) -> LockInfo | None:
     """Add the fields that a watch omits, because it does not follow renewals or waiters."""
-    info, expiry = _parse_read(failed, response), response.body.get("expires_at")
+    if not (info := _parse_read(failed, response)):
+        return None
+    expiry = _holds(response.body)[0].get("expires_at")
     expires_at = datetime.fromisoformat(expiry.replace("Z", "+00:00")).timestamp() if expiry else None
-    return info and LockInfo(info.name, info.holders, expires_at, response.body.get("waiters", 0))
+    return LockInfo(info.name, info.holders, expires_at, response.body.get("waiters", 0))
 
 
 async def read(gateways: Gateways, name: str) -> LockInfo | None:
@@ -159,14 +167,15 @@ class _Subscription:
         while True:
             page = await self._page("limit=1000" + cursor)
             for entry in page["locks"]:
-                info = _parse_lock(entry)
+                name, info = entry["lock_id"], _parse_lock(entry)
                 if entry["n_holds"] > 1:  # A listing describes only the first holder.
-                    response = await self._get(_path(info.name))
+                    response = await self._get(_path(name))
                     if response.status == 200:
                         info = _parse_lock(response.body)
-                    elif response.status == 404 and "%" not in info.name:
+                    elif response.status == 404 and "%" not in name:
                         continue
-                locks[info.name] = info
+                if info:
+                    locks[name] = info
             if not page.get("cursor"):
                 return locks
             cursor = "&cursor=" + quote(page["cursor"], safe="")

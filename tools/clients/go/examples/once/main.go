@@ -17,7 +17,9 @@ func report(lock *holdfast.Lock) error {
 
 func run(ctx context.Context, client *holdfast.Client) error {
 	// The lock stays held for ten minutes, so a host whose clock is late skips the job.
-	ran, err := client.RunOnce(ctx, "jobs/report", holdfast.OnceOptions{AtLeast: 10 * time.Minute}, report)
+	// A host that was paused skips it because the hour is claimed.
+	options := holdfast.OnceOptions{AtLeast: 10 * time.Minute, Every: time.Hour}
+	ran, err := client.RunOnce(ctx, "jobs/report", options, report)
 	if err == nil && !ran {
 		fmt.Println("skipped")
 	}

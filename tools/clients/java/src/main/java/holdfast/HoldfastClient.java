@@ -62,6 +62,9 @@ public final class HoldfastClient implements AutoCloseable {
      * @throws InterruptedException if the thread is interrupted; it leaves the queue, and a racing grant is released
      */
     public HeldLock lock(String name, LockOptions options) throws InterruptedException {
+        if (options.period != null) {
+            return options.period.acquire(this, name, options);
+        }
         return new HeldLock(new Acquisition(registry, Acquisition.ONE, List.of(name), 1, options).run());
     }
 
@@ -76,6 +79,7 @@ public final class HoldfastClient implements AutoCloseable {
 
     /** Acquires up to 16 locks, all or none. The order of the names cannot cause a deadlock. */
     public LockSet lockAll(List<String> names, LockOptions options) throws InterruptedException {
+        options.requireNoPeriod("lockAll");
         return new LockSet(new Acquisition(registry, Acquisition.ALL, names, names.size(), options).run());
     }
 
@@ -90,6 +94,7 @@ public final class HoldfastClient implements AutoCloseable {
             throw new IllegalArgumentException(
                 "cannot acquire " + count + " of " + names + ": the count must be from 1 to the number of names");
         }
+        options.requireNoPeriod("lockAny");
         return new LockSet(new Acquisition(registry, Acquisition.ANY, names, count, options).run());
     }
 
@@ -98,14 +103,16 @@ public final class HoldfastClient implements AutoCloseable {
         return asLock(name, LockOptions.defaults());
     }
 
-    /** Like {@link #asLock(String)}, with any options except a wait limit. */
+    /** Like {@link #asLock(String)}, with any options except a wait limit and a period. */
     public FencedLock asLock(String name, LockOptions options) {
+        options.requireNoPeriod("asLock");
         return new FencedLock(this, name, options);
     }
 
     /**
      * Runs a scheduled job on one of several hosts. Set {@link LockOptions#atLeast(Duration)} to more than the spread
-     * of the hosts' start times, and less than the job's period. The history records an exception as a failure.
+     * of the hosts' start times, and less than the job's period. Set {@link LockOptions#every(Duration)} to that period,
+     * or a host that was paused repeats the run. The history records an exception as a failure.
      *
      * @return true after the job has run, or false if another client holds the lock
      * @throws LockLostException if the lock was lost while the job ran
@@ -152,7 +159,7 @@ public final class HoldfastClient implements AutoCloseable {
         return new HeldLock(Handover.adopt(registry, name, owner, token, LockOptions.defaults().ttl(ttl)));
     }
 
-    /** Reads the holders, expiry and number of waiters of a lock. Returns empty if the lock is free. */
+    /** Reads the holders, expiry and number of waiters of a lock. Returns empty if it has no holder. */
     public Optional<LockInfo> get(String name) throws InterruptedException {
         var call = new Call(registry.transport, "read \"" + name + "\"", Lane.READ, now() + registry.transport.timeout);
         return Reads.lock(path -> call.send(path, null), name, true);

@@ -51,7 +51,7 @@ final class Reads {
         if (response.status != 200 || response.number("version") == 0) {
             throw response.error("read \"" + name + "\"");
         }
-        return Optional.of(info(response, details));
+        return info(response, details);
     }
 
     static <E extends Exception> Map<String, LockInfo> prefix(Getter<E> getter, String prefix)
@@ -64,26 +64,32 @@ final class Reads {
                 throw page.error("list \"" + prefix + "\"");
             }
             for (Fields fields : page.objects("locks")) {
-                LockInfo listed = info(fields, false);
+                String name = fields.text("lock_id");
                 // A listing has only the first holder. It escapes invalid UTF-8, and a read does not find such a name.
-                locks.put(listed.name(),
-                    fields.number("n_holds") > 1 ? lock(getter, listed.name(), false).orElse(listed) : listed);
+                Optional<LockInfo> read = fields.number("n_holds") > 1 ? lock(getter, name, false) : Optional.empty();
+                read.or(() -> info(fields, false)).ifPresent(info -> locks.put(name, info));
             }
             cursor = page.text("cursor");
         } while (!cursor.isEmpty());
         return locks;
     }
 
-    private static LockInfo info(Fields lock, boolean details) {
+    /** Omits broken holds, which only keep the lock from moving until their holders have stopped. */
+    private static Optional<LockInfo> info(Fields lock, boolean details) {
+        var holds = new ArrayList<Fields>(lock.array("holds").isEmpty() ? List.of(lock) : lock.objects("holds"));
+        holds.removeIf(hold -> hold.flag("stopping"));
+        if (holds.isEmpty()) {
+            return Optional.empty();
+        }
         var holders = new ArrayList<LockInfo.Holder>();
-        for (Fields hold : lock.array("holds").isEmpty() ? List.of(lock) : lock.objects("holds")) {
+        for (Fields hold : holds) {
             holders.add(new LockInfo.Holder(hold.text("owner_id"), hold.number("version"),
                 hold.text("mode").equals("shared"), hold.text("note"), limit(hold)));
         }
-        String expiry = details ? lock.text("expires_at") : "";
-        return new LockInfo(lock.text("lock_id"), List.copyOf(holders), limit(lock),
+        String expiry = details ? holds.get(0).text("expires_at") : "";
+        return Optional.of(new LockInfo(lock.text("lock_id"), List.copyOf(holders), limit(lock),
             expiry.isEmpty() ? Optional.empty() : Optional.of(Instant.parse(expiry)),
-            details ? (int) lock.number("waiters") : 0);
+            details ? (int) lock.number("waiters") : 0));
     }
 
     private static OptionalInt limit(Fields fields) {

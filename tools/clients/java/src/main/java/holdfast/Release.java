@@ -10,6 +10,8 @@ import java.util.concurrent.atomic.AtomicBoolean;
 final class Release {
     static final String PATH = "/locks/release";
 
+    volatile Release claim; // That of the detached lease of a job's period, or null.
+
     private final Hold hold;
     private final Transport transport;
     private final AtomicBoolean called = new AtomicBoolean();
@@ -48,6 +50,24 @@ final class Release {
             } catch (HoldfastException ignored) {
                 // The work has already received the result of its own release.
             }
+        } else {
+            releaseClaimIf(failed);
+        }
+    }
+
+    private void releaseClaimIf(boolean failed) {
+        if (failed && hold.options.releaseOnFailure && claim != null) {
+            claim.releaseClaim();
+        }
+    }
+
+    /** Lets another host run the job in the period that this lease claims. */
+    void releaseClaim() {
+        hold.stop(Hold.State.RELEASED);
+        try {
+            send(now() + Call.CLEANUP_TIME, null, 0);
+        } catch (HoldfastException | IllegalStateException ignored) {
+            // No host can then run the job before the next period.
         }
     }
 
@@ -67,7 +87,8 @@ final class Release {
         boolean failed = workFailed || isJob && lost;
         String outcome = failed ? "failed" : isJob ? "succeeded" : null;
         long time = now();
-        long end = time + clamp(lost ? 0 : hold.deadline() - time, Call.CLEANUP_TIME, transport.timeout);
+        // A broken lock waits for its release, so a loss does not shorten this time.
+        long end = time + clamp(hold.deadline() - time, Call.CLEANUP_TIME, transport.timeout);
         try {
             if (state == Hold.State.DETACHED || hold.inDoubt) {
                 return;
@@ -78,6 +99,7 @@ final class Release {
                 send(end, outcome, 0);
             }
         } finally {
+            releaseClaimIf(failed && state != Hold.State.DETACHED);
             reportLoss(); // A loss takes precedence over a failure of the request.
         }
     }
