@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """tests/chaos notices a system that breaks its promise: clocks that drift by far more than the allowance
-of a lease, of the nodes (leases end early) and of a mount (it believes too long); and two mounts
-of clusters that know nothing of each other."""
-# seconds: 45
+of a lease, of the nodes (leases end early) and of a mount (it believes too long); two mounts
+of clusters that know nothing of each other; and a break that does not wait for the job."""
+# seconds: 65
 # sanitized: no
 import argparse
 import fcntl
@@ -14,7 +14,9 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, "lib"), os.path.join(HERE, "..", "linear")]
 from cluster import check, run_case, wait_for  # noqa: E402
+import faults  # noqa: E402
 import history  # noqa: E402
+import job_overlaps  # noqa: E402
 import report  # noqa: E402
 import rig  # noqa: E402
 
@@ -28,11 +30,11 @@ def options(**more):
                               native=1, snapshot_entries=500, faults=[], **more)
 
 
-def run(t, name, seconds, sabotage):
+def run(t, name, seconds, sabotage, **more):
     """What is wrong with the history of a run."""
     t.directory = os.path.join(t.directory, name)
     os.mkdir(t.directory)
-    r = rig.Rig(t, options())
+    r = rig.Rig(t, options(**more))
     r.start()
     sabotage(r)
     end = time.monotonic() + seconds
@@ -47,7 +49,7 @@ def run(t, name, seconds, sabotage):
     r.network.close()
     t.directory = os.path.dirname(t.directory)
     _, wrong = report.judge(history.read(r.directory, 0.004))
-    return wrong
+    return wrong + job_overlaps.check_directory(r.directory)[1]
 
 
 def noticed_in_time(t):
@@ -64,6 +66,16 @@ def notices(what, wrong, *sentences):
 def fast_nodes(r):
     for n in r.c.nodes:
         r.clocks[f"node{n}"].set(0, PPM)
+
+
+def break_now(r):
+    """Break the jobs' locks until two jobs of each kind have overlapped."""
+    def overlap():
+        faults.BreakJobNow(r, r.rng).begin()
+        wrong = "\n".join(job_overlaps.check_directory(r.directory)[1])
+        return all(lock in wrong for lock in job_overlaps.LOCKS.values())
+
+    wait_for("overlapping jobs", 120, overlap, 1)
 
 
 def take(mount, style):
@@ -141,7 +153,11 @@ def two_clusters(t):
 def main(t):
     t.need_root()
     t.need_fuse()
+    t.protects = True
     notices("nodes with fast clocks", noticed_in_time(t), "two holders", "NOT linearizable")
+    notices("break --now", run(t, "break", 0, break_now, jobs=True),
+            *(f"{lock}: two jobs" for lock in job_overlaps.LOCKS.values()))
+    t.protects = False  # This process holds the locks that the slow mount loses.
     # In a lease its holder believes until his own deadline; without one as long as the mount says so.
     notices("a mount with a slow clock", run(t, "slow", 0, slow_mount),
             *(f"slow-{style}: NOT linearizable" for style in SLOW_STYLES),
@@ -150,6 +166,7 @@ def main(t):
     while path != "/tmp" and path != "/":
         os.chmod(path, os.stat(path).st_mode | 0o111)
         path = os.path.dirname(path)
+    t.protects = True
     # Not by a token that was given to two: no two clusters give out the same.
     notices("two clusters", two_clusters(t), "two holders", "NOT linearizable")
 

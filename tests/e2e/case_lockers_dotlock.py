@@ -140,12 +140,13 @@ def break_leftovers(cluster, mount):
     """Break the leases on temporary files that liblockfile abandoned (see TAKEN); they outlast the test."""
     for name in os.listdir(mount.dir):
         if name.startswith(".lk") and (token := mount.token(name)):
-            cluster.cli("break", name, "--token", token)
+            cluster.cli("break", "--now", name, "--token", token)
 
 
 def main(t):
     t.need_root()
     t.need_fuse()
+    t.protects = True
     need_programs({"dotlockfile": "liblockfile-bin", "lockfile-create": "lockfile-progs"})
     c = t.cluster(3).start()
     a = c.mount("a", options=LONG_LIVED + ",host=host-a")

@@ -89,6 +89,7 @@ def inheritance(a, b):
 def main(t):
     t.need_root()
     t.need_fuse()
+    t.protects = True
     c = t.cluster(3).start()
     a = c.mount("a", options=LONG_LIVED + ",host=host-a")
     b = c.mount("b", options=LONG_LIVED + ",host=host-b")

@@ -85,7 +85,7 @@ def told(locker, cluster, a, b):
     name = locker.lock_path(path)
     shown = cluster.cli_json("show", name)
     token = shown["holds"][0]["token"] if "holds" in shown else shown["token"]
-    cluster.cli("break", name, "--token", token)
+    cluster.cli("break", "--now", name, "--token", token)
     next_one = Holder(locker.hold(b.path(path))).wait("the next holder")
     equal(wait_for("the old holder to be told", PATIENCE_S, holder.popen.poll), LOST, "exit status of the old holder")
     check(is_refused(locker, a, path), f"{locker.name}: the old holder took the lock away")
@@ -95,6 +95,7 @@ def told(locker, cluster, a, b):
 def main(t):
     t.need_root()
     t.need_fuse()
+    t.protects = True
     directory = npm.install(t, "npm")
     c = t.cluster(3).start()
     a = c.mount("a", options=LONG_LIVED + ",host=host-a")

@@ -84,6 +84,7 @@ def kinds_exclude_each_other(a, b):
 def main(t):
     t.need_root()
     t.need_fuse()
+    t.protects = True
     equal(fcntl.F_OFD_SETLK, 37, "F_OFD_SETLK of this Python")
     c = t.cluster(3).start()
     a = c.mount("a", options=LONG_LIVED + ",host=host-a")

@@ -156,6 +156,7 @@ def each_daemon_is_a_distinct_instance(c, collector):
 
 def main(t):
     t.need_fuse()
+    t.protects = True
     everything = Collector()
     c = t.cluster(1)
     c.nodes[1].start(env={"OTEL_EXPORTER_OTLP_ENDPOINT": everything.url})

@@ -33,7 +33,7 @@ run ->(_) {{ locked_work; [200, {{}}, ["served"]] }}
 
 
 class Server:
-    """PHP-FPM, Puma or gunicorn, on a mount with lost=, which must never signal the master process."""
+    """PHP-FPM, Puma or gunicorn, whose master process the mount must never signal."""
 
     def __init__(self, trial, tasks=1, timeout_s=0):
         self.trial = trial
@@ -55,7 +55,7 @@ class Server:
                        f"--timeout={timeout_s}", f"--pythonpath={driver.parent}", "driver"]
         self.environment = {"PATH": os.defpath, "REQUEST_METHOD": "GET", "SCRIPT_FILENAME": driver,
                             "DOCUMENT_ROOT": trial.directory}
-        trial.start(command, variant="-lost", pauses=tasks == 1)
+        trial.start(command, pauses=tasks == 1)
         wait_for("the server to listen", LIMIT_S, self.listens, 0.1)
 
     def listens(self):

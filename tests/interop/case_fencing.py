@@ -200,6 +200,7 @@ def service_rejects_a_former_holder(page):
 
 def main(t):
     t.need_fuse()
+    t.protects = True
     page = Page()
     cluster = t.cluster(1).start()
     mount = cluster.mount("a")

@@ -29,9 +29,9 @@ void SendReport() => System.Diagnostics.Process.Start("sh", "work").WaitForExit(
 """
 
 
-def mount_pair(c, name, options):
+def mount_pair(c, name, options=""):
     """Return the path of a new directory on each of two new mounts."""
-    options += ",ttl=10m,session_ttl=10m,timeout=60s"
+    options += "ttl=10m,session_ttl=10m,timeout=60s"
     paths = {host: c.mount(name + host, options=f"host={host},{options}").path(name) for host in "ab"}
     subprocess.run(["install", "-d", "-o", "root", paths["a"]], check=True)
     return paths
@@ -92,23 +92,24 @@ def laravel_runs_once_per_minute(gateway, paths, kind):
 
 def main(t):
     t.need_fuse()
+    t.protects = True
     c = t.cluster(1).start()
     gateway = Gateway(c, options=PATIENT).wait_ready()
     for kind in TASKS:
-        laravel_runs_once_per_minute(gateway, mount_pair(c, kind, "protect"), kind)
+        laravel_runs_once_per_minute(gateway, mount_pair(c, kind), kind)
 
-    app, paths = Application(gateway, "symfony"), mount_pair(c, "symfony", "protect")
+    app, paths = Application(gateway, "symfony"), mount_pair(c, "symfony")
     (app.root / "main.php").write_text(SYMFONY + snippet("createLock", {}))
     long_run_excludes_until_killed(app, lambda host: ["php", "../main.php", paths[host]])
 
-    app, paths = Application(gateway, "tooz"), mount_pair(c, "tooz", "files,persist,protect")
+    app, paths = Application(gateway, "tooz"), mount_pair(c, "tooz", "files,persist,")
     long_run_excludes_until_killed(
         app, lambda host: [sys.executable, "-c", TOOZ, snippet("tooz", {"/lockfiles/shop": paths[host]})])
 
     languages.set_environment(t)
     if not languages.find_dotnet(t):
         raise Skip("all setups but DistributedLock pass: neither dotnet nor micromamba is installed")
-    app, paths = Application(gateway, "distributedlock"), mount_pair(c, "distributedlock", "protect")
+    app, paths = Application(gateway, "distributedlock"), mount_pair(c, "distributedlock")
     source = app.root / "Main.cs"
     source.write_text(DOTNET + snippet("TryAcquire", {'"/locks/shop"': "args[0]"})
                       + (FIXTURES / "FileDistributedLock.cs").read_text())

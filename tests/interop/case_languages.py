@@ -100,6 +100,7 @@ def run_checks(example, a, b):
 def main(t):
     t.need_root()
     t.need_fuse()
+    t.protects = True
     programs.require("interop", "node", "go", "rustc", "javac", "php", "ruby", "perl")
     languages.set_environment(t)
     examples = [Example(t, source) for source in LANGUAGES if source != "Lease.cs" or languages.find_dotnet(t)]

@@ -301,7 +301,7 @@ def frozen_holder_is_fenced(t, server, cluster):
     a, b = cluster.mount("a"), cluster.mount("b")
     run = [t.program("holdfast"), "run", "--pgoptions"]
     table(server)
-    old = Session(server, [*run, "--ttl", "5s", "--grace", "0", a.path("job"), "--", "env", "--ignore-signal=TERM"])
+    old = Session(server, [*run, "--ttl", "5s", "--grace", "1s", a.path("job"), "--", "env", "--ignore-signal=TERM"])
     old.ok(write("before"))
     old.ok("BEGIN")
     old.ok(write("old"))
@@ -415,6 +415,7 @@ def invalid_options_fail_before_locking(t, cluster):
 
 def main(t):
     t.need_fuse()
+    t.protects = True
     cluster = t.cluster(1)
     for node in cluster.nodes.values():
         node.start()

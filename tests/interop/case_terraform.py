@@ -194,6 +194,7 @@ def main(t):
     if why := programs.why_without("terraform", package=programs.TERRAFORM):
         raise Skip(why)
     t.need_fuse()
+    t.protects = True
     c = t.cluster(1).start()
     g = Gateway(c, options=let_in(t, {"ann": "/terraform"})).wait_ready()
     gateway_lock_excludes_other_runs(t, g)

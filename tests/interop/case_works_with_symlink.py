@@ -111,6 +111,7 @@ def check_cargo(t, mounts) -> None:
 def main(t):
     t.need_root()
     t.need_fuse()
+    t.protects = True
     cluster = t.cluster(1).start()
     mounts = {kind: [cluster.mount(f"{kind}-{host}", options=f"{LONG_LIVED},host={host}{option}") for host in "ab"]
               for kind, option in (("default", ""), ("files", ",files"))}

@@ -4,12 +4,15 @@ A fault begins, lasts for a while, and ends; `once` ones are over as soon as the
 begin and end stands in the history.
 """
 import contextlib
+import json
 import os
 import random
 import signal
+import subprocess
 import time
 
-from cluster import check
+from cluster import check, is_mounted
+from job_overlaps import LOCKS as JOB_LOCKS
 from rig import MOUNTS
 
 RATE_PPM = 3000  # Two clocks that differ by twice that stay within the allowance of a lease, ttl/128.
@@ -627,10 +630,71 @@ class Snapshot(Command):
         return "saved" if self.command("snapshot", "save", path) else None
 
 
+class BreakJob(Command):
+    """An operator ends the hold of each running job."""
+
+    name = "break"
+    words = ("break",)
+
+    def begin(self):
+        if not self.rig.job_hosts or self.leader() is None:
+            return None
+        texts = []
+        for lock in JOB_LOCKS.values():
+            shown = self.rig.c.cli("show", lock, "--json", "--timeout", "1s", timeout=20, ok=False)
+            for hold in json.loads(shown.stdout).get("holds", []) if shown.returncode == 0 else []:
+                texts.append(f"{lock}={'done' if self.end_hold(lock, hold['token']) else 'refused'}")
+        return " ".join(texts) or None
+
+    def end_hold(self, lock, token):
+        return self.command(*self.words, lock, "--token", token)
+
+
+class BreakJobNow(BreakJob):
+    """This break does not wait for the job to stop, so the check for overlaps must fail."""
+
+    name = "break-now"
+    words = ("break", "--now")
+
+
+class ReleaseJob(BreakJob):
+    """Root tries to release the lock of each running job by its token, with the CLI or through another mount."""
+
+    name = "release"
+    words = ("release",)
+
+    def end_hold(self, lock, token):
+        mount = self.rig.c.mounts[MOUNTS[-1]]
+        if self.rng.random() < 0.5 or self.rig.mount_state[mount.name] != "up" or mount.process.stopped:
+            return super().end_hold(lock, token)
+        # conv=nocreat keeps a lock that has just been released from becoming a file.
+        argv = ["timeout", "5", "dd", "conv=nocreat,notrunc", "status=none", f"of={mount.path(lock)}"]
+        return subprocess.run(argv, input=f"release {token}\n", text=True, capture_output=True).returncode == 0
+
+
+class Umount(Fault):
+    """A mount with jobs is unmounted, lazily if it is busy.  JobHosts.tend() starts it again when it has exited."""
+
+    name = "umount"
+    seconds = None
+
+    def begin(self):
+        mounts = [m for m in self.rig.job_hosts.mounts if is_mounted(m.dir)] if self.rig.job_hosts else []
+        if not mounts:
+            return None
+        mount = self.rng.choice(mounts)
+        for options in [], ["--lazy"]:
+            if subprocess.run(["umount", *options, mount.dir], capture_output=True, timeout=60).returncode == 0:
+                return " ".join([mount.name, *options])
+        return None
+
+
 KINDS = {c.name: c for c in (
     KillNode, KillAll, StopNode, KillMount, KillDaemon, StopDaemon, StopMount, KillGateway, StopGateway,
     KillClient, StopClient, CutNode, CutOneWay, CutBridge, CutHalves, CutClient, BadLink, Split, WallClock,
-    ClockRate, SlowDisk, DiskError, DiskFull, Transfer, Member, Hup, Snapshot, CutRoute, KillLoginGateway)}
+    ClockRate, SlowDisk, DiskError, DiskFull, Transfer, Member, Hup, Snapshot, CutRoute, KillLoginGateway,
+    BreakJob, BreakJobNow, ReleaseJob, Umount)}
+UNSAFE = ("break-now",)  # These run only on request.
 WEIGHTS = {"kill-node": 4, "stop-node": 2, "cut-node": 3, "kill-all": 1, "disk-full": 1,
            "disk-error": 1, "stop-daemon": 2}
 

@@ -17,7 +17,7 @@ N_THREADS = 64  # Concurrent requests share their syncs, so the disk's latency m
 
 
 def run_batch(call: Call) -> int:
-    """Make concurrent calls in a child, because `lost=` kills a holder.  Return the number that succeeded."""
+    """Make concurrent calls in a child, because a loss kills a holder.  Return the number that succeeded."""
     pid = os.fork()
     if pid == 0:
         os.setsid()

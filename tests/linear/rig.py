@@ -15,6 +15,7 @@ import logins
 from cluster import Failed, Process, check, wait_for
 from gateway import Gateway
 from history import Writer
+from job_hosts import JobHosts
 from jobs import public_copy
 from network import Network
 
@@ -23,7 +24,6 @@ N_LOCKS = {"oexcl": 6, "flock": 4, "fcntl": 3, "mkdir": 3, "link": 3, "rename": 
            "native": 3, "keeper": 4, "file": 3, "inode": 1, "run": 3}
 MOUNTS = ("a", "b", "c")
 SIGNALING_MOUNT, SIGNALING_OPTIONS = "c", "lost=TERM,grace=1s,"
-PROTECTED_MOUNT = "b"
 WAIT_WORKER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "wait_worker.py")
 FIRST_UID = 30000
 FIRST_RUN_UID = 29000
@@ -36,7 +36,7 @@ def lock_name(style, i):
 
 
 def isolate():
-    """Restart the script under tests/isolate, so that the signals of lost= can reach no other process."""
+    """Restart the script under tests/isolate, so that the signals of its mounts can reach no other process."""
     if "HOLDFAST_TEST_HIDDEN" not in os.environ:
         program = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "isolate")
         os.execv(program, [program, "--disk", sys.executable, *sys.orig_argv[1:]])
@@ -68,9 +68,8 @@ def join_env(*parts):
 
 
 class Rig:
-    def __init__(self, test, options, signaling_mount=None, protected_mount=None):
+    def __init__(self, test, options, signaling_mount=None):
         self.signaling_mount = signaling_mount
-        self.protected_mount = protected_mount
         self.t = test
         self.options = options
         self.rng = random.Random(options.seed)
@@ -89,6 +88,7 @@ class Rig:
         self.uid = FIRST_UID
         self.workers = []   # [Process, mount name, style]
         self.helpers = []   # HTTP and native clients.
+        self.job_hosts = None
         self.gateways = []
         self.login_gateways = []  # These accept only the cluster's users.
         self.mount_state = {}
@@ -131,7 +131,6 @@ class Rig:
                 self.c, m, list(self.c.nodes.values()),
                 f"ttl={self.ttl_ms}ms,timeout=3s,session_ttl={o.session_ttl}ms," +
                 (SIGNALING_OPTIONS if m == self.signaling_mount else "") +
-                ("protect," if m == self.protected_mount else "") +
                 (f"tls={tls}" if tls else f"host=host-{m}"),
                 self.host["mount-" + m], join_env(self.clocks["mount-" + m].env))
             self.mount_state[m] = "up"
@@ -153,6 +152,8 @@ class Rig:
     def start_clients(self):
         self.start_helpers(self.c.addresses())
         self.start_run_users(getattr(self.options, "run_users", 0))
+        if getattr(self.options, "jobs", False):
+            self.job_hosts = JobHosts(self, MOUNTS[:2])
         if self.login_gateways and self.options.users:
             self.start_user_client()
         for i in range(self.options.workers):
@@ -270,6 +271,8 @@ class Rig:
         for name in MOUNTS:
             if self.mount_state[name] == "coming":
                 self.mount_coming(self.c.mounts[name])
+        if self.job_hosts:
+            self.job_hosts.tend()
 
     def mount_coming(self, mount):
         if not mount.process.alive():
@@ -395,11 +398,14 @@ class Rig:
         self.tend()
 
     def has_lost_a_lock(self, p):
-        """Return whether a mount that stops jobs has logged a loss of this process, which it may then kill."""
-        log = "\n".join(self.c.mounts[m].process.text() for m in (self.signaling_mount, self.protected_mount) if m)
+        """Return whether a mount has logged a loss of this process, which it may then kill."""
+        log = "\n".join(mount.process.text() for mount in self.c.mounts.values())
         return any(' lost" ' in line and line.endswith(f" pid={p.pid}") for line in log.splitlines())
 
     def stop_clients(self):
+        if self.job_hosts:
+            self.job_hosts.stop()
+            self.job_hosts = None
         for p, _, _ in self.workers:
             p.signal(15)
         for p in self.helpers:
@@ -413,7 +419,7 @@ class Rig:
 
     def kill_clients(self):
         """So that nothing is written any more; what was under way is indeterminate."""
-        all_of_them = [w[0] for w in self.workers] + self.helpers
+        all_of_them = [w[0] for w in self.workers] + self.helpers + (self.job_hosts.clients if self.job_hosts else [])
         for p in all_of_them:  # At once: one that waits for another's request can't be killed.
             p.expected = True
             p.signal(signal.SIGCONT)

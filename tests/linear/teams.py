@@ -24,7 +24,7 @@ from team_outcomes import Record, check_buggy, check_exclusion, check_healthy
 
 TEAMS = {"pay": 2001, "shop": 2002, "search": 2003}  # The number is both the uid and the gid.
 BUGGY, BUGGY_UID = "reports", 2004
-BUGGY_MOUNT = "a"  # The other mounts kill a process that loses a lock, which would end its leak.
+BUGGY_MOUNT = "a"
 DENIED_TEAM, DENIED_MOUNT = "pay", "c"
 
 # The limits are low, so that the leaks reach them before memory is first compared.

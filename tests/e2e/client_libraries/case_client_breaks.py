@@ -17,7 +17,7 @@ class Service:
         self.gateway = start_gateway(self.cluster, "plain")
 
 
-def check_break(t, names, **job):
+def check_break(t, names, /, **job):
     """The leases last an hour, so only a release can free them."""
     proxy = FaultyProxy(t.gateway)
     holder = t.start(proxy.url, ttl=HOUR, **job)

@@ -16,13 +16,15 @@ client = holdfast.AsyncClient(timeout=LIMIT_S)
 raises = unittest.TestCase().assertRaises
 
 
+class Missing:
+    def __get__(self, instance, owner):
+        raise AttributeError
+
+
 class OldTask(asyncio.Task):
     """A task of Python 3.9 or 3.10."""
 
-    def __getattribute__(self, name):
-        if name in ("cancelling", "uncancel") and name not in vars(self):
-            raise AttributeError(name)
-        return super().__getattribute__(name)
+    cancelling = uncancel = Missing()
 
 
 def post(operation, **body):

@@ -113,7 +113,7 @@ class Row:
         equal(app.runs(), ["a"], f"the runs of {app.name} in one period")
 
     def paused_host_does_not_repeat_the_run(self):
-        """After a pause, a scheduler fires when the lock of the period's run has expired.  Here it does so repeatedly."""
+        """After a pause, a scheduler fires again in a period whose run has released its lock.  So does this one."""
         app, first = self.application("paused"), (time.time() - 1) // LONG_PERIOD_S
         scheduler = self.launch(app, "a", self.periodic_command(app, "a", LONG_PERIOD_S))
         app.wait_runs(1)

@@ -14,7 +14,7 @@ import example_lines
 import example_table
 import languages
 from cluster import Failed, Skip, check, equal, wait_for
-from example_table import CLIENT, ELECTION, FORKS, ITEMS, LOST_OPTIONS, SCRIPT, SERVICE, TIMEOUTS
+from example_table import CLIENT, ELECTION, FORKS, ITEMS, SCRIPT, SERVICE, TIMEOUTS
 from example_trial import LIMIT_S, Trial
 from gateway import Gateway
 
@@ -127,7 +127,7 @@ def sigkill_ends_the_lock_after_the_work(trial):
 
 
 def lost_lock_stops_the_work(trial):
-    trial.start(variant="" if trial.example.notices_loss or trial.example.stops_work else "-lost")
+    trial.start()
     trial.wait_working()
     trial.cluster.cli("break", trial.lock, "--token", trial.report()["token"])
     if trial.example.notices_loss:
@@ -139,7 +139,7 @@ def lost_lock_stops_the_work(trial):
 
 
 def work_can_detect_a_loss(trial: Trial) -> None:
-    trial.start()
+    trial.start(variant="-noprotect")  # Otherwise the mount stops the work before its check.
     trial.wait_working()
     trial.finish(b"l")
     time.sleep(OBSERVE_S)
@@ -292,7 +292,7 @@ def follower_sees_only_the_current_leader(trial):
 
 def restart_loop_campaigns_again_after_a_loss(trial: Trial) -> None:
     loop = example_table.redirect(example_table.only(example_table.blocks(ELECTION), "while :"))
-    trial.start([*trial.example.command[:-1], "-c", loop], variant="-lost")
+    trial.start([*trial.example.command[:-1], "-c", loop])
     trial.wait_working()
     trial.set_pausing(True)
     trial.cluster.cli("break", trial.lock, "--token", trial.report()["token"])
@@ -351,8 +351,8 @@ def start_cluster(t):
     wait_for("the feature level of wait directories", LIMIT_S, lambda: cluster.cli_json("status")["level"] >= 8, 0.1)
     mounts = {"observer": "timeout=60s"}
     for name, option in ("default", ""), ("files", "files,"):
-        mounts |= {name: f"{option}timeout=60s", f"{name}-lost": f"{option}timeout=60s,{LOST_OPTIONS}",
-                   f"{name}-outage": f"{option}timeout=2s"}
+        mounts |= {name: f"{option}timeout=60s", f"{name}-outage": f"{option}timeout=2s"}
+    mounts["default-noprotect"] = "timeout=60s,noprotect"
     for name, options in mounts.items():
         # Nothing expires during a test, so a lock that becomes free was released.
         cluster.mount(name, options=f"host={name},ttl=30m,session_ttl=30m,{options}")
@@ -364,6 +364,7 @@ def run(t, tier, more_cells=()):
     """Check the examples of a tier, or the named ones.  `more_cells` has pairs of a check and an example's name."""
     t.need_root()
     t.need_fuse()
+    t.protects = True
     table = {row.name: row for rows in (example_table, example_lines, example_clients) for row in rows.examples()}
     example_table.check_complete(table.values())
     equal(set(t.arguments) - set(table), set(), "unknown examples")

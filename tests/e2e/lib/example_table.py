@@ -41,7 +41,6 @@ FAST_LANGUAGES = ("c", "sh", "py", "mjs", "pl")
 MAIN_THREAD = ("hold.pl", "hold.py", "hold.rb")
 FORKS = (*MAIN_THREAD, "hold.c", "hold.php")
 TIMEOUTS = (*FORKS, "Hold.java")  # The other runtimes cannot interrupt a call that waits.
-LOST_OPTIONS = "protect"
 
 
 @dataclass
@@ -58,7 +57,7 @@ class Example:
     expires: tuple = ()  # The events after which its lease lasts until the TTL expires.
     lingers: bool = False  # It keeps the lock for a minimum time, also after a success.
     notices_loss: bool = False  # It fails at its next step.
-    stops_work: bool = False  # It kills its work after a loss.  An example that does neither needs LOST_OPTIONS.
+    stops_work: bool = False  # It kills its work after a loss.  Otherwise the mount stops the work.
     hides_failure: bool = False  # It exits with the status of its unlock command.
     orphans_work: bool = False  # A listed caveat: the work outlives the lock if only the shell is killed.
     command: list = field(default_factory=list)
@@ -183,5 +182,3 @@ def check_complete(table):
             continue
         check(any(block in row.code or textwrap.indent(block, "    ") in row.code for row in table),
               f"this block of {GUIDE} is in no tested example; copy it from docs/examples:\n{block}")
-    for path in ROOT / GUIDE, ROOT / ELECTION, *EXAMPLES.glob("[hH]old.*"):
-        check(f"`{LOST_OPTIONS}`" in path.read_text(), f"{path} does not name the option {LOST_OPTIONS}")

@@ -162,7 +162,7 @@ class Trial:
             report = self.report()
             check("token" in report, "the lease ended before its TTL")
             if not self.example.uses_files:
-                self.cluster.cli("release", self.lock, "--token", report["token"])
+                self.cluster.cli("break", "--now", self.lock, "--token", report["token"])
             else:
                 # The mount must not renew the shortened lease, which may expire before the response arrives.
                 with contextlib.suppress(TimeoutError):

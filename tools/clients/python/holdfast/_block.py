@@ -11,6 +11,8 @@ from ._tasks import TICK
 
 def _count_cancellations(task: Any) -> None:
     """Add Task.cancelling() and Task.uncancel() of Python 3.11 to a task of an older version."""
+    count, original = 0, task.cancel
+
     def cancel(*arguments: Any, **options: Any) -> Any:
         nonlocal count
         count += 1
@@ -21,7 +23,6 @@ def _count_cancellations(task: Any) -> None:
         count -= 1
         return count
 
-    count, original = 0, task.cancel
     task.cancel, task.uncancel, task.cancelling = cancel, uncancel, lambda: count
 
 

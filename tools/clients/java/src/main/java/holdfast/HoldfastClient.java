@@ -111,8 +111,8 @@ public final class HoldfastClient implements AutoCloseable {
 
     /**
      * Runs a scheduled job on one of several hosts. Set {@link LockOptions#atLeast(Duration)} to more than the spread
-     * of the hosts' start times, and less than the job's period. Set {@link LockOptions#every(Duration)} to that period,
-     * or a host that was paused repeats the run. The history records an exception as a failure.
+     * of the hosts' start times, and less than the job's period. Set {@link LockOptions#every(Duration)} to that
+     * period, or a host that was paused repeats the run. The history records an exception as a failure.
      *
      * @return true after the job has run, or false if another client holds the lock
      * @throws LockLostException if the lock was lost while the job ran

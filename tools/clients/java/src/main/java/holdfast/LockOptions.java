@@ -54,7 +54,8 @@ public final class LockOptions {
 
     /** Keeps the lock this long after the grant (100 ms to 30 days), even after a release or a crash. */
     public LockOptions atLeast(Duration duration) {
-        return new LockOptions(ttl, wait, checkAtLeast(duration), atMost, shared, limit, note, releaseOnFailure, period);
+        long value = checkAtLeast(duration);
+        return new LockOptions(ttl, wait, value, atMost, shared, limit, note, releaseOnFailure, period);
     }
 
     /** Calls {@link #every(Duration, Duration)} without an offset. */
