@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """In asyncio, a loss cancels the block and raises LockLost, and every other cancellation stays one.
 
-Each program of clients/asyncio_programs.py also runs on tasks that count no cancellations, as before Python 3.11.
+With Python 3.11, clients/asyncio_programs.py also uses tasks that count no cancellations, as in earlier versions.
 HOLDFAST_TEST_PYTHON selects another interpreter."""
 # seconds: 10
 # sanitized: no

@@ -59,7 +59,9 @@ def crash_is_a_loss(t):
 
 
 def break_has_its_own_reason(t):
-    t.service.cluster.cli("break", t.name, "--token", hold(t).token)
+    holder = hold(t)
+    t.service.cluster.cli("break", t.name, "--token", holder.token)
+    holder.release("error lost")
     expect_losses(t, "broken")
 
 

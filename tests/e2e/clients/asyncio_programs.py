@@ -230,8 +230,6 @@ async def main(kind, programs):
 
 logging.getLogger("holdfast").setLevel(logging.ERROR)  # A canceled block logs the loss that it cannot raise.
 PROGRAMS = [program for name, program in list(globals().items()) if name.startswith("test_")]
-if sys.version_info < (3, 11):
-    asyncio.run(main(asyncio.Task, PROGRAMS))
-else:
-    asyncio.run(main(asyncio.Task, [*PROGRAMS, task_groups_and_timeouts_work]))
+asyncio.run(main(asyncio.Task, PROGRAMS + [task_groups_and_timeouts_work] * (sys.version_info >= (3, 11))))
+if sys.version_info[:2] == (3, 11):  # In later versions, asyncio.wait_for() needs the count too.
     asyncio.run(main(OldTask, PROGRAMS))

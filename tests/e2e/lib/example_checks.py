@@ -288,6 +288,10 @@ def follower_sees_only_the_current_leader(trial):
     trial.process.kill()
     trial.wait_free()
     equal(leader(), None, "the leader after a crash")
+    token = trial.cluster.gateway.acquire(trial.lock, "leader", 600).json["token"]
+    trial.cluster.cli("break", trial.lock, "--token", token)
+    wait_for("the broken leader to disappear", LIMIT_S, lambda: leader() is None, 0.1)
+    check(trial.is_held(), "the broken lock does not wait for its holder")
 
 
 def restart_loop_campaigns_again_after_a_loss(trial: Trial) -> None:
