@@ -373,7 +373,7 @@ def note_survives_renewals(t):
 
 def note_of_lost_lock_fails(t):
     holder = t.start().held()
-    t.break_lock()
+    t.break_lock(free="now")
     hold(t, t.name, holder.owner, note="later hold")
     holder.set_note("stale", "error lost")
     equal(notes(t, [t.name]), ["later hold"], "the note")

@@ -150,7 +150,7 @@ def deadline_does_not_exceed_the_clusters(t: Trial) -> None:
 
 def break_after_the_grant_is_reported(t: Trial) -> None:
     def break_lock(handoff: Handoff) -> bool:
-        t.break_lock()
+        t.break_lock(free="now")
         return True
 
     handoff = Handoff(t, break_lock)

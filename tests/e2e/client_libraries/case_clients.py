@@ -86,7 +86,7 @@ def shared_and_limit(t):
 
 def broken_lock(t):
     holder = t.start().held()
-    t.break_lock()
+    t.break_lock(free="now")
     # A delayed acquire gives the same owner a new hold, which must not pass for the broken one.
     equal(t.gateway.acquire(t.name, holder.owner).status, 200, "status of the delayed acquire")
     holder.expect("lost")

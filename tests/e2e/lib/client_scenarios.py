@@ -52,8 +52,8 @@ class Trial:
     def check_free(self):
         equal(self.show().status, 404, "status of the released lock")
 
-    def break_lock(self):
-        equal(self.gateway.post("break", {"lock_id": self.name}).status, 200, "status of the break")
+    def break_lock(self, **fields):
+        equal(self.gateway.post("break", {"lock_id": self.name, **fields}).status, 200, "status of the break")
 
 
 def wait_waiters(gateway, name, n):
