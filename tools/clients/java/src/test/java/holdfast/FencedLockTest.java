@@ -111,7 +111,7 @@ class FencedLockTest extends GatewayFixture {
     void acquireAfterALossCompetesWithTheNewHolder() throws Exception {
         FencedLock lock = client.asLock(name, LONG);
         lose(lock, 1);
-        breakLock();
+        assertEquals(200, post("/locks/break", new Fields().put("lock_id", name).put("free", "now").toString()));
         HeldLock successor = client.lock(name, LONG);
         unlockIfHeld(lock);
         assertFalse(lock.tryLock());
