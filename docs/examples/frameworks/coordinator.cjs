@@ -19,17 +19,14 @@ exports.HoldfastCoordinator = class {
     // node-cron appends the scheduled time to the task's name. With one lock per time, runs could overlap.
     const [, name, time] = /^(.*):(\d{4}-\d\d-\d\dT[\d:.]+Z)$/s.exec(run) ?? [];
     if (name === undefined) throw new Error(`cannot lock ${run}: the key is not NAME:TIME; use node-cron 4.7`);
-    // After a pause, the lock of another host's run can have expired. The other half of the lease is for clock skew.
-    const isLate = () => Date.now() - Date.parse(time) >= Math.max(leaseMs / 2, 1000);
-    const late = new Error(`cannot run ${run}: it is so late that another host may have completed it; ` +
-      "if this host was not paused, raise distributedLease");
-    if (isLate()) throw late;
+    if (isTooLate(run, time, leaseMs)) return false;
     const watch = new RunWatch(name, new Date(time));
     try {
       const lock = await this.client.lock(`${this.directory}/${key(name)}`, { atLeast: leaseMs / 1000 });
-      if (isLate()) {
+      if (isTooLate(run, time, leaseMs)) {
+        watch.close();
         await lock.release({ failed: true });
-        throw late;
+        return false;
       }
       this.#runs.set(run, { lock, watch });
     } catch (error) {
@@ -48,6 +45,14 @@ exports.HoldfastCoordinator = class {
     await held?.lock.release();
   }
 };
+
+// After a pause, the lock of another host's run can have expired. The other half of the lease is for clock skew.
+function isTooLate(run, time, leaseMs) {
+  if (Date.now() - Date.parse(time) < Math.max(leaseMs / 2, 1000)) return false;
+  process.emitWarning(`cannot run ${run}: it is so late that another host may have completed it; ` +
+    "if this host was not paused, raise distributedLease");
+  return true;
+}
 
 // Detects the end of a run for which node-cron never calls onComplete(). Tasks can share a name, so the run is
 // abandoned only when none of the tasks that were due can still execute it.
