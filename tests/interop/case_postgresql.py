@@ -301,11 +301,12 @@ def frozen_holder_is_fenced(t, server, cluster):
     a, b = cluster.mount("a"), cluster.mount("b")
     run = [t.program("holdfast"), "run", "--pgoptions"]
     table(server)
-    old = Session(server, [*run, "--ttl", "5s", "--grace", "1s", a.path("job"), "--", "env", "--ignore-signal=TERM"])
+    old = Session(server, [*run, "--ttl", "10m", "--grace", "1h", a.path("job"), "--", "env", "--ignore-signal=TERM"])
     old.ok(write("before"))
     old.ok("BEGIN")
     old.ok(write("old"))
     os.killpg(old.popen.pid, signal.SIGSTOP)  # `run` and psql.
+    cluster.cli("break", "--now", "job", "--token", a.token("job"))  # At an expiry, the guard would kill psql first.
     new = [*run, "--ttl", "10m", b.path("job"), "--", "psql", "-XqAt", "-c", write("new")]
     subprocess.run(new, env=server.env(), check=True, timeout=PATIENCE_S)
     old.send("COMMIT")
