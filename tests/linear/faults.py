@@ -630,24 +630,31 @@ class Snapshot(Command):
         return "saved" if self.command("snapshot", "save", path) else None
 
 
-class BreakJob(Command):
+class BreakJob(Fault):
     """An operator ends the hold of each running job."""
 
     name = "break"
+    seconds = None
     words = ("break",)
 
     def begin(self):
         if not self.rig.job_hosts or self.leader() is None:
             return None
-        texts = []
         for lock in JOB_LOCKS.values():
-            shown = self.rig.c.cli("show", lock, "--json", "--timeout", "1s", timeout=20, ok=False)
-            for hold in json.loads(shown.stdout).get("holds", []) if shown.returncode == 0 else []:
-                texts.append(f"{lock}={'done' if self.end_hold(lock, hold['token']) else 'refused'}")
-        return " ".join(texts) or None
+            self.rig.job_hosts.in_background(self.end_holds, lock)  # The other faults need not wait for the commands.
+        return "every job"
+
+    def cli(self, *words):
+        return self.rig.c.cli(*words, "--timeout", "3s", timeout=60, ok=False)
+
+    def end_holds(self, lock):
+        shown = self.cli("show", lock, "--json")
+        for hold in json.loads(shown.stdout).get("holds", []) if shown.returncode == 0 else []:
+            result = "done" if self.end_hold(lock, hold["token"]) else "refused"
+            self.rig.events.fault("once", f"{self.name}-{result}", lock)
 
     def end_hold(self, lock, token):
-        return self.command(*self.words, lock, "--token", token)
+        return self.cli(*self.words, lock, "--token", token).returncode == 0
 
 
 class BreakJobNow(BreakJob):

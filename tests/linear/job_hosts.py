@@ -1,5 +1,7 @@
 """Two further mounts for job_client.py.  No fault pauses or kills them, because such a mount can stop no job."""
 import os
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -17,6 +19,8 @@ class JobHosts:
     def __init__(self, rig: "Rig", hosts: tuple[str, ...]) -> None:
         self.mounts: list[Mount] = []
         self.clients: list[Process] = []
+        self.pool = ThreadPoolExecutor(len(LOCKS))
+        self.commands: list[Future[None]] = []
         program, ttl_ms = public_copy(rig.t, rig.t.program("holdfast"), "holdfast-jobs"), rig.options.session_ttl
         for number, host in enumerate(hosts):
             name, place = f"jobs-{host}", rig.host[f"mount-{host}"]
@@ -33,6 +37,9 @@ class JobHosts:
             self.mounts.append(mount)
             self.clients.append(Process(rig.t, name, list(map(str, argv)), place=place))
 
+    def in_background(self, command: Callable[[str], None], lock: str) -> None:
+        self.commands.append(self.pool.submit(command, lock))
+
     def tend(self) -> None:
         """Start each mount again that has exited, after an unmount or because it found no quorum at its start."""
         for client in self.clients:
@@ -45,6 +52,10 @@ class JobHosts:
                 mount.spawn()
 
     def stop(self) -> None:
+        self.pool.shutdown(cancel_futures=True)
+        for command in self.commands:
+            if not command.cancelled():
+                command.result()
         self.tend()
         for client in self.clients:
             client.signal(15)
