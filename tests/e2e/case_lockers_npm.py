@@ -5,6 +5,7 @@ The packages are those of npm/package-lock.json (lib/npm.py)."""
 # seconds: 60
 # sanitized: no
 import os
+import signal
 import sys
 import time
 
@@ -79,15 +80,15 @@ def renewed(locker, short, b):
 
 
 def told(locker, cluster, a, b):
-    """proper-lockfile finds out that its lock was broken."""
+    """After a break, the mount stops the holder of proper-lockfile before the lock moves."""
     path = f"{locker.name}-broken"
     holder = Holder(locker.hold(a.path(path))).wait("the holder")
     name = locker.lock_path(path)
     shown = cluster.cli_json("show", name)
     token = shown["holds"][0]["token"] if "holds" in shown else shown["token"]
-    cluster.cli("break", "--now", name, "--token", token)
+    cluster.cli("break", name, "--token", token)
     next_one = Holder(locker.hold(b.path(path))).wait("the next holder")
-    equal(wait_for("the old holder to be told", PATIENCE_S, holder.popen.poll), LOST, "exit status of the old holder")
+    check(holder.popen.poll() in (-signal.SIGTERM, LOST), f"exit status of the old holder: {holder.popen.poll()}")
     check(is_refused(locker, a, path), f"{locker.name}: the old holder took the lock away")
     next_one.release()
 

@@ -205,6 +205,9 @@ def session_runs_out(locker, cluster, b):
     holder = Holder(locker.hold(a.path(path))).wait(f"{locker.name}: the holder")
     waiter = Holder(locker.hold(b.path(path)))
     wait_queued(b, path, waiter)
+    a.process.stop()  # A surviving supervisor or daemon would stop the holder and release its lock.
+    for pid in a.process.children():
+        os.kill(pid, signal.SIGKILL)
     a.kill()
     waiter.wait(f"{locker.name}: the waiter after its mount's death")
     took_s = (waiter.locked_ns - mounted_ns) / 1e9
