@@ -701,6 +701,7 @@ KINDS = {c.name: c for c in (
     KillClient, StopClient, CutNode, CutOneWay, CutBridge, CutHalves, CutClient, BadLink, Split, WallClock,
     ClockRate, SlowDisk, DiskError, DiskFull, Transfer, Member, Hup, Snapshot, CutRoute, KillLoginGateway,
     BreakJob, BreakJobNow, ReleaseJob, Umount)}
+OF_JOBS = ("break", "break-now", "release", "umount")
 UNSAFE = ("break-now",)  # These run only on request.
 WEIGHTS = {"kill-node": 4, "stop-node": 2, "cut-node": 3, "kill-all": 1, "disk-full": 1,
            "disk-error": 1, "stop-daemon": 2}
