@@ -6,7 +6,7 @@ the CLOCK_MONOTONIC of the one machine in nanoseconds first; lines of one client
     NS i CLIENT N KIND LOCK key=value...    client CLIENT invokes its operation N
     NS r CLIENT N OUTCOME key=value...      and is answered
     NS x CLIENT                             its process was ended (by kill -9) from now on
-    NS g MOUNT                              the mount has grace=, so its leases have a lock-delay
+    NS g MOUNT                              the mount stops jobs, so its leases can have a lock-delay
     NS f begin|end|once FAULT text...       a fault
 
 A line is written before the operation begins (i), or with the time at which it returned (r), which

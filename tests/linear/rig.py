@@ -109,8 +109,8 @@ class Rig:
             os.chmod(path, os.stat(path).st_mode | 0o111)
             path = os.path.dirname(path)
         self.events = Writer(os.path.join(self.directory, "events.hist"), time.monotonic_ns)
-        if self.signaling_mount:
-            self.events.has_grace("mnt-" + self.signaling_mount)
+        for m in MOUNTS if self.t.protects else ():
+            self.events.has_grace("mnt-" + m)
 
     def start(self):
         """Nodes, mounts, gateways and clients."""
