@@ -129,13 +129,12 @@ def sigkill_ends_the_lock_after_the_work(trial):
 def lost_lock_stops_the_work(trial):
     trial.start()
     trial.wait_working()
-    token = trial.report()["token"]
-    trial.cluster.cli("break", trial.lock, "--token", token)
+    # Nothing stops the holder of a lease that it renews by hand, so that lock would wait for its TTL.
+    now = ["--now"] if trial.example.notices_loss and trial.example.kind != CLIENT else []
+    trial.cluster.cli("break", *now, trial.lock, "--token", trial.report()["token"])
     if trial.example.notices_loss:
         trial.finish(b"\n" if trial.example.kind == ITEMS else b"")
         equal((trial.succeeds(), trial.starts()), (False, 1), "success, and steps that have started")
-        if trial.example.uses_files:  # A broken lease that its holder does not release waits for the TTL.
-            trial.cluster.cli("break", "--now", trial.lock, "--token", token, ok=False)
     else:
         wait_for("the work to stop", LIMIT_S, lambda: not trial.is_working(), 0.1)
     trial.wait_free()
