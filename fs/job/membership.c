@@ -1,6 +1,7 @@
 #include "fs/job/membership.h"
 
 #include "raftstore/base/buf.h"
+#include "raftstore/base/log.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -192,6 +193,19 @@ static bool examine_queue(struct job_search *s)
     return true;
 }
 
+/* Return true if a lease must not pass to this ancestor, because its user may not signal it.  As a member,
+ * such a service would never exit, and each worker that it starts would be killed. */
+static bool is_foreign_service(const struct lock_job *lease, struct process_id ancestor)
+{
+    int r = process_signal(ancestor, lease->uid, 0);
+    if (r != -EPERM && r != -EACCES)
+        return false;
+    LOG_WARN("not signaling the parent of a lost lease's holder: it belongs to another user, or "
+             "/proc hides it",
+             "pid=%u holder_uid=%u", ancestor.pid, lease->uid);
+    return true;
+}
+
 /* Return the ancestor that holds the lock of an exited process, or NULL.  The members are the heirs. */
 static struct job_process *find_ancestor(struct job_search *s)
 {
@@ -204,6 +218,8 @@ static struct job_process *find_ancestor(struct job_search *s)
                     process_end_of(job->successors[i - 1]) == PROCESS_ENDED_WELL;
         if (p == NULL)
             continue;
+        if (is_passed && is_foreign_service(job, p->id))
+            return NULL;
         bool holds = s->members.n == 0 && has_descriptor(s, p, 0);
         for (size_t k = 0; !holds && k < s->members.n; k++)
             holds = has_descriptor(s, p, s->members.ids[k]);

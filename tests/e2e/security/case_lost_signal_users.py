@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The mount option lost= affects only processes that the holder's user could signal."""
 # seconds: 30
+import fcntl
 import os
 import signal
 import subprocess
@@ -123,6 +124,20 @@ def restored_kill_checks_the_current_user(c):
     changing.finish()
 
 
+def foreign_parent_is_no_member(c):
+    """This process is the parent of a helper that leaves a lease.  Its next worker and its own lock stay unaffected."""
+    m = mount(c, "parent", "lost=TERM,grace=200ms")
+    as_user = {"user": USER, "text": True, "stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    subprocess.run(["sh", "-Cc", ": >$0", m.path("left")], check=True, **as_user)
+    c.cli("break", "--now", "left", "--token", c.cli_json("show", "left")["holds"][0]["token"])
+    wait_for("the warning", 60, lambda: "not signaling" in m.process.text())
+    worker = subprocess.Popen(["cat"], **as_user)
+    with open(m.path("later"), "w") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+    wait_for("the release of the parent's own lock", 60, lambda: "later" not in c.cli("ls").stdout)
+    equal(worker.communicate("alive")[0], "alive", "output of the next worker")
+
+
 def main(t):
     t.need_root()
     t.need_fuse()
@@ -134,6 +149,7 @@ def main(t):
         supervisor_spares_other_users(c, f"supervisor-{name}", options)
     unsignaled_lock_survives_an_outage(c)
     restored_kill_checks_the_current_user(c)
+    foreign_parent_is_no_member(c)
 
 
 if __name__ == "__main__":
