@@ -57,7 +57,7 @@ static bool is_auto_renewed(const Saved__Lease *m)
 
 static void add_locker(struct holders *h, const Saved__LockOwner *m, struct holder session)
 {
-    if (stop_plan_spares(h->options, session.grace_ms, 0) && m != NULL && m->adopted == 0)
+    if (m == NULL || (stop_plan_spares(h->options, session.grace_ms, 0) && m->adopted == 0))
         return;
     if (!has_valid_ranges(m) || m->n_successor_pids != m->n_successor_starts)
         return;

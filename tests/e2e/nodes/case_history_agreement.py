@@ -6,7 +6,7 @@ import os
 import subprocess
 import time
 
-from cluster import check, equal, run_case, wait_for
+from cluster import Failed, check, equal, run_case, wait_for
 from gateway import PATIENT, Gateway
 from history_records import add_holds, columns, corrupt, make_leader, records
 from seed import rng
@@ -28,10 +28,16 @@ def wait_for_equal_metrics(c):
             return False
         for metrics in found:
             equal(float(metrics.get('holdfast_job_last_failure_timestamp_seconds{lock="good"}', 0)), 0, "a failure")
-        return found[0] and all(metrics == found[0] for metrics in found)
+        differences[:] = [sorted(metrics.items() ^ found[0].items()) for metrics in found]
+        return found[0] and not any(differences)
 
+    differences = []
     records(c)
-    wait_for("equal metrics on all nodes", 120, are_equal, 0.1)
+    try:
+        wait_for("equal metrics on all nodes", 120, are_equal, 0.1)
+    except Failed:
+        print("differences from the first node:", *differences, sep="\n")
+        raise
 
 
 def metrics_do_not_depend_on_the_order_of_records(c, g):

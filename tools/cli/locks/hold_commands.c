@@ -60,7 +60,7 @@ static int targets_connect(struct cli *cli,
     if (!opt->any && n != 1)
         return cli_fail(EXIT_USAGE, "%s takes one path, or a pool with --any", what);
     *ret = (struct targets){.words = words, .n = (unsigned)n};
-    for (unsigned i = 0; i < ret->n; i++) {
+    for (unsigned i = 0; i < (unsigned)n; i++) {
         RETURN_IF_FAILED(has_cluster ? cli_path(cli, words[i], &ret->paths[i])
                                      : resolve_on_same_mount(cli, ret, i));
         if (ret->paths[i][0] == '\0')
