@@ -96,7 +96,8 @@ def main(t):
     # Its connection is given up, and with it what would still come on it.
     wait_for("the mount to be cut off", 60, lambda: "connected=no" in read(a))
     for name, token in tokens.items():
-        c.cli("break", name, "--token", token, cluster=f"127.0.0.1:{behind}")
+        # The lease's holder never releases it, so only the flock locks are confirmed as stopped.
+        c.cli("break", name, "--token", token, *["--now"] * (name == "lease"), cluster=f"127.0.0.1:{behind}")
     # Frequent snapshots start only now: each one writes all the locks.
     ports += ("--snapshot-log-entries", "60")
     node.kill()

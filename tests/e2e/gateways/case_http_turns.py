@@ -80,10 +80,11 @@ def large_responses_share_no_query(site):
 
 
 def concurrent_breaks_list_each_hold_once(site):
+    """Without `free`, a repeated break succeeds too, because it reports how long the lock still waits."""
     with site.session() as c:
         execute(c, (acquire("contested", owner=str(i), mode=1) for i in range(200)))
     tokens = [hold["version"] for hold in site.gateway.get("/locks/contested").json["holds"]]
-    requests = [encode("POST /locks/break", {"lock_id": "contested", **more})
+    requests = [encode("POST /locks/break", {"lock_id": "contested", "free": "now", **more})
                 for more in ({"token": tokens[0]}, {}, {"token": tokens[100]})]
     with arriving_together(site.gateway, requests) as connections:
         listed = [hold["version"] for r in responses(site.gateway, connections) for hold in r.json.get("holds", [])]

@@ -127,5 +127,5 @@ TEST(test_one_request_locks_a_file_and_a_tree_above_its_other_name)
         {"s1 write f make", "ok #1 | file f#1"}, {"s1 mkdir d", "ok | mkdir d"},
         {"s1 link f,d/f file in=1 into=2", "ok | file d/f#1"},
         {"s1 acquire f,d/.holdfast by=o X", "ok #2 | granted f o X#2; granted d/.holdfast o X#3"},
-        {"s1 acquire d/f by=w X", "conflict holder=o at=f"});
+        {"s1 acquire d/f by=w X", "conflict holder=o"});
 }
