@@ -119,10 +119,12 @@ def test_holder_is_signalled_if_its_lease_expires_during_its_flock():
     before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
     try:
         with racing(f"lost=URG,ttl={SHORT_TTL_MS}ms,timeout=60s", "", SignalingMount) as race:
-            a, _ = race.hosts()
+            a, b = race.hosts()
             call = race.gate.start_held(fcntl.flock, a.open("job", EXCL), fcntl.LOCK_EX | fcntl.LOCK_NB)
             assert call.is_alive(), f"flock returned before its command was held: {call.error!r}"
             wait_until(lambda: signals)
+            # Before the expiry, the flock would be granted.  The mount would then kill this process to release it.
+            wait_until(lambda: not os.path.exists(b.path("job")))
             race.gate.release()
             outcome(call)
     finally:

@@ -226,7 +226,10 @@ def time_left_at_renewal(cluster, name):
 
 def state_of(holder):
     """Return the holder's state in the words of the table's last column."""
-    if holder.process.poll() is not None:
+    # `run` outlives its job while it tries to release a lease.
+    has_stopped = holder.process.poll() is not None or (JOB in holder.process.args and subprocess.run(
+        ["pgrep", "--session", str(holder.process.pid), "--exact", "sleep"], stdout=subprocess.DEVNULL).returncode == 1)
+    if has_stopped:
         return "stops before its lock moves"
     return "is notified before its lock moves" if "lost\n" in holder.lines.queue else "keeps working without its lock"
 
