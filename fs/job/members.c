@@ -179,6 +179,14 @@ bool stopping_keeps(const struct stopping *s, const struct job_mark *mark)
     return mark->job != 0 && member_find(s, mark->job) != NULL;
 }
 
+bool stopping_unmark(const struct stopping *s, struct job_mark *mark)
+{
+    if (mark->job == 0 || stopping_keeps(s, mark))
+        return false;
+    mark->job = 0;
+    return true;
+}
+
 static void job_free(struct stopping *s, struct stopping_job *job)
 {
     struct member *m, *next;

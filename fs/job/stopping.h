@@ -151,4 +151,7 @@ void stopping_mark(struct stopping *s, struct job_mark *mark, uint32_t pid);
 /* The gate: return true if no close or exit may release the lock yet. */
 bool stopping_keeps(const struct stopping *s, const struct job_mark *mark);
 
+/* Clear a mark whose job has ended, because a later job can have the same PID.  Return: true if so. */
+bool stopping_unmark(const struct stopping *s, struct job_mark *mark);
+
 #endif

@@ -172,27 +172,18 @@ void lock_lost_session(struct fs *fs, enum client_session_event event)
     }
 }
 
-/* A mark must not outlast its job, because PIDs are reused.  Return: true if the job has ended. */
-static bool unmark(const struct fs *fs, struct job_mark *mark)
-{
-    if (mark->job == 0 || stopping_keeps(&fs->stopping, mark))
-        return false;
-    mark->job = 0;
-    return true;
-}
-
 void lock_lost_after_jobs(struct fs *fs)
 {
     struct lease *h, *next;
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         FOREACH_OWNER(l, f) {
-            if (unmark(fs, &l->mark))
+            if (stopping_unmark(&fs->stopping, &l->mark))
                 lock_owner_changed(l);
         }
     }
     HASH_ITER(hh, fs->leases.by_token, h, next)
     {
-        if (!unmark(fs, &h->job.mark))
+        if (!stopping_unmark(&fs->stopping, &h->job.mark))
             continue;
         lease_changed(h);
         if (h->is_unheld)

@@ -91,6 +91,8 @@ static bool add(struct fs *fs, const struct broken_lock *lock, struct bytes owne
     struct broken_lock *b = xmemdup(lock, sizeof *lock);
     b->fs = fs;
     b->target = target_copy(&lock->target);
+    if (place == 0)
+        (void)stopping_unmark(&fs->stopping, &b->mark);
     LIST_INSERT_HEAD(&c->all, b, link);
     if (owner.size > 0) {
         b->owner = pack_text(pack_binary(owner));
@@ -217,6 +219,11 @@ void stop_confirm_add_token(struct fs *fs, const char *path, uint64_t token)
 
 void stop_confirm_on_jobs_ended(struct fs *fs)
 {
+    struct broken_lock *b;
+    LIST_FOREACH(b, &fs->stop_confirm->all, link) {
+        if (stopping_unmark(&fs->stopping, &b->mark))
+            saved_changed(&fs->saved, &b->saved);
+    }
     /* The release of such a lock does not show whether a break has overtaken it. */
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         FOREACH_OWNER(l, f) {
