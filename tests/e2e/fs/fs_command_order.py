@@ -119,13 +119,14 @@ def test_holder_is_signalled_if_its_lease_expires_during_its_flock():
     before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
     try:
         with racing(f"lost=URG,ttl={SHORT_TTL_MS}ms,timeout=60s", "", SignalingMount) as race:
-            a, b = race.hosts()
+            a, _ = race.hosts()
+            # If the flock were interrupted or granted, the mount would kill this process in order to release it.
+            signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGURG])
             call = race.gate.start_held(fcntl.flock, a.open("job", EXCL), fcntl.LOCK_EX | fcntl.LOCK_NB)
+            signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGURG])
             assert call.is_alive(), f"flock returned before its command was held: {call.error!r}"
             wait_until(lambda: signals)
-            # Before the expiry, the flock would be granted.  The mount would then kill this process to release it.
-            wait_until(lambda: not os.path.exists(b.path("job")))
-            race.gate.release()
+            a.mount.crash()
             outcome(call)
     finally:
         signal.signal(signal.SIGURG, before)

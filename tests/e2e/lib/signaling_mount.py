@@ -9,9 +9,14 @@ class SignalingMount(Mount):
         options = super().all_options()
         return options + ",grace=1h" if "lost=" in options else options
 
-    def close(self):
-        if "lost=" in self.options:
+    def crash(self):
+        """End the mount without giving it a chance to stop a job."""
+        if self.process.alive():
             self.process.freeze()  # Otherwise the supervisor starts another daemon.
             self.kill_daemon()
             self.kill()
+
+    def close(self):
+        if "lost=" in self.options:
+            self.crash()
         super().close()
