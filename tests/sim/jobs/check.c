@@ -127,10 +127,13 @@ static void check_freed(const struct sim_job *j, const struct sim_lock *l)
 static void check_confirmed(const struct sim_job *j, const struct sim_lock *l)
 {
     bool was_stopped = l->is_held && sim_lock_is_covered(j, l) && j->signaled_ns >= l->ended_ns;
-    /* If an outage hides the break until the job has exited, no process holds the lease. */
-    was_stopped &= !sim_lock_is_lease(l) || j->signaled_ns <= l->ended_ns + REACTION_NS;
+    /* If an outage hides the break, the job can exit before the mount has searched for it.  No process
+     * then holds a lease, and any other lock awaits unknown members for the grace period. */
+    bool was_hidden = j->signaled_ns > l->ended_ns + REACTION_NS;
+    uint64_t limit_ns = HEARD_NS + (was_hidden ? j->mount->options.grace_ms * NS_PER_MS : 0);
+    was_stopped &= !sim_lock_is_lease(l) || !was_hidden;
     if (l->stop_token != 0 && was_stopped && !l->is_changed && has_run_for(j->mount, HEARD_NS) &&
-        was_served_after(j->mount, j->exited_ns + HEARD_NS))
+        was_served_after(j->mount, j->exited_ns + limit_ns))
         fail(j, j->holder, "has exited with its job, but its mount does not confirm ", l->name);
 }
 
