@@ -51,7 +51,10 @@ static bool may_be_lost(const struct sim_job *j, const struct sim_lock *l)
         return false;
     if (m->options.lost_only_renewed && l->kind == JOB_LEASE && !l->is_renewed && !l->is_changed)
         return false;
-    if (m->options.protects_by_default && sim_lock_is_covered(j, l) && !l->is_changed)
+    /* A lock file has the plain TTL until the mount has the result of its first renewal. */
+    bool is_new =
+        l->is_lock_file && mount_now_ns(m) < l->asked_ns + 2 * m->options.ttl_ms * NS_PER_MS;
+    if (m->options.protects_by_default && sim_lock_is_covered(j, l) && !l->is_changed && !is_new)
         return l->is_taken || outage_may_expire(w, m->site.number, PROTECTED_TTL_MS);
     if (l->is_taken || l->is_in_doubt ||
         outage_may_expire(w, m->site.number, m->options.session_ttl_ms))
@@ -131,7 +134,10 @@ static void check_confirmed(const struct sim_job *j, const struct sim_lock *l)
      * then holds a lease, and any other lock awaits unknown members for the grace period. */
     bool was_hidden = j->signaled_ns > l->ended_ns + REACTION_NS;
     uint64_t limit_ns = HEARD_NS + (was_hidden ? j->mount->options.grace_ms * NS_PER_MS : 0);
-    was_stopped &= !sim_lock_is_lease(l) || !was_hidden;
+    /* A daemon that has restarted since the break may find no process for a lease either. */
+    was_stopped &=
+        !sim_lock_is_lease(l) ||
+        (!was_hidden && has_run_for(j->mount, world_now_ns(sim_job_world(j)) - l->ended_ns));
     if (l->stop_token != 0 && was_stopped && !l->is_changed && has_run_for(j->mount, HEARD_NS) &&
         was_served_after(j->mount, j->exited_ns + limit_ns))
         fail(j, j->holder, "has exited with its job, but its mount does not confirm ", l->name);
@@ -242,6 +248,8 @@ static void on_effects(const struct sim_job *j,
         if (is_own_grant(j, l, &effects->list[i])) {
             l->token = effects->list[i].token;
             l->ended_ns = 0;
+            if (!l->is_held) /* The job never saw the grant that was broken. */
+                l->stop_token = 0;
             set_name(l, effects->list[i].path);
         }
     }
