@@ -6,8 +6,6 @@
 #ifndef HOLDFAST_FS_CONFIG_MOUNT_HELPER_H
 #define HOLDFAST_FS_CONFIG_MOUNT_HELPER_H
 
-#include <stdbool.h>
-
 /* Return whether the arguments have the form that mount(8) passes to a helper.  Does no I/O.
  * @strict: also require that the options begin with rw or ro, as in most versions of mount(8). */
 bool mount_helper_args_match(int argc, char *const *argv, bool strict);

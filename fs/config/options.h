@@ -10,7 +10,6 @@
 #include "raftstore/options/config_file.h"
 #include "raftstore/options/option_table.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Shortest default of `dircache=`.  It is just long enough for the kernel's permission check to reuse the

@@ -2,7 +2,6 @@
 #ifndef HOLDFAST_FS_CONFIG_WAIT_SPEC_H
 #define HOLDFAST_FS_CONFIG_WAIT_SPEC_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define WAIT_FOREVER_MS (UINT64_C(1) << 42) /* 139 years, which still fits as nanoseconds. */

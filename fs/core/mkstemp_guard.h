@@ -7,7 +7,6 @@
 #ifndef HOLDFAST_FS_CORE_MKSTEMP_GUARD_H
 #define HOLDFAST_FS_CORE_MKSTEMP_GUARD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Number of refused file names after which a thread's search for a free name is stopped. */

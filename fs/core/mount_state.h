@@ -4,7 +4,6 @@
 
 #include "fs/saved/saved.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -22,7 +22,6 @@
 #include "raftstore/client/client.h"
 
 #include <bsd/sys/queue.h>
-#include <stdbool.h>
 #include <uthash.h>
 
 #define SUBSCRIPTIONS_BATCH_MS  20u

@@ -39,7 +39,7 @@ static const char *on_unready(void *arg)
         return "not mounted yet";
     if (d->node != NULL && node_unready(d->node) != NULL)
         return node_unready(d->node);
-    _Static_assert(sizeof d->unready >= TLS_EXPIRY_TEXT_BYTES, "the message must fit");
+    static_assert(sizeof d->unready >= TLS_EXPIRY_TEXT_BYTES, "the message must fit");
     if (tls_context_expiry(d->tls, d->unready) == TLS_EXPIRY_PAST)
         return d->unready;
     if (!client_in_touch(d->client)) {

@@ -4,7 +4,6 @@
 
 #include "raftstore/base/buf.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

@@ -6,7 +6,6 @@
 #define HOLDFAST_FS_FLOCK_BYTE_RANGES_H
 
 #include <bsd/sys/tree.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
 #ifndef HOLDFAST_FS_FLOCK_WAIT_QUOTA_H
 #define HOLDFAST_FS_FLOCK_WAIT_QUOTA_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #define WAIT_QUOTA_USER_MAX 32768u

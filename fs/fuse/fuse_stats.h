@@ -9,7 +9,6 @@
 
 #include "raftstore/base/buckets.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

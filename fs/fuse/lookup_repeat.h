@@ -16,7 +16,6 @@
 #ifndef HOLDFAST_FS_FUSE_LOOKUP_REPEAT_H
 #define HOLDFAST_FS_FUSE_LOOKUP_REPEAT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define LOOKUP_REPEAT_THREADS 1024u /* Number of threads that can be tracked at a time. */

@@ -14,7 +14,6 @@
 #ifndef HOLDFAST_FS_FUSE_TIMED_OUT_WALK_H
 #define HOLDFAST_FS_FUSE_TIMED_OUT_WALK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define TIMED_OUT_WALK_MS   250u

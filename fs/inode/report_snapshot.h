@@ -21,7 +21,6 @@
 #include "fs/sys/user_usage.h"
 #include "raftstore/base/buf.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 

@@ -9,7 +9,6 @@
 #include "fs/job/loss_log.h"
 
 #include <bsd/sys/queue.h>
-#include <stdbool.h>
 #include <uv.h>
 
 /* Limit on queries in flight; leaves room for other requests. */

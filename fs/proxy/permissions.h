@@ -31,7 +31,6 @@
 #include "raftstore/base/bytes.h"
 #include "raftstore/base/protocol.h"
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* Return true if the user may read the entry that a query returned: the directory, or the file and

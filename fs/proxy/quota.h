@@ -14,7 +14,6 @@
 #ifndef HOLDFAST_FS_PROXY_QUOTA_H
 #define HOLDFAST_FS_PROXY_QUOTA_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

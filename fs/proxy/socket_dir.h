@@ -6,8 +6,6 @@
 #ifndef HOLDFAST_FS_PROXY_SOCKET_DIR_H
 #define HOLDFAST_FS_PROXY_SOCKET_DIR_H
 
-#include <stdbool.h>
-
 /* The listen(2) backlog. It is large because all clients reconnect at the same time after a daemon
  * restart. */
 #define PROXY_BACKLOG 4096

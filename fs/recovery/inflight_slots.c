@@ -11,8 +11,8 @@ struct inflight_slot {
     uint64_t since_boot_ns;
     uint8_t message[INFLIGHT_SLOTS_BYTES / INFLIGHT_SLOTS_COUNT - 2 * sizeof(uint64_t)];
 };
-_Static_assert(sizeof(struct inflight_slot) * INFLIGHT_SLOTS_COUNT == INFLIGHT_SLOTS_BYTES,
-               "the slots must fill INFLIGHT_SLOTS_BYTES exactly");
+static_assert(sizeof(struct inflight_slot) * INFLIGHT_SLOTS_COUNT == INFLIGHT_SLOTS_BYTES,
+              "the slots must fill INFLIGHT_SLOTS_BYTES exactly");
 
 void inflight_slots_init(struct inflight_slots *a, void *memory)
 {

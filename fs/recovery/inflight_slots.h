@@ -9,7 +9,6 @@
 #include "raftstore/base/bytes.h"
 
 #include <linux/fuse.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define INFLIGHT_SLOTS_BYTES 16384u /* Total size of the slots. */

@@ -2,7 +2,6 @@
 #ifndef HOLDFAST_FS_SUPERVISOR_DAEMON_LINK_H
 #define HOLDFAST_FS_SUPERVISOR_DAEMON_LINK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define DAEMON_LINK_TEXT_BYTES 2048u

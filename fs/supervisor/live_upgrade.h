@@ -7,7 +7,6 @@
 
 #include "raftstore/options/config_file.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define LIVE_UPGRADE_MOUNT "holdfast-mount" /* systemd's name for the /dev/fuse descriptor. */

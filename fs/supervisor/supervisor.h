@@ -32,7 +32,6 @@
 #include "fs/sys/crash_context.h"
 #include "raftstore/base/records.h"
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #define SUPERVISOR_DEATHS_MAX 20u

@@ -19,7 +19,6 @@
 #ifndef HOLDFAST_FS_SUPERVISOR_WATCHDOG_H
 #define HOLDFAST_FS_SUPERVISOR_WATCHDOG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

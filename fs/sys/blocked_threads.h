@@ -2,7 +2,6 @@
 #ifndef HOLDFAST_FS_SYS_BLOCKED_THREADS_H
 #define HOLDFAST_FS_SYS_BLOCKED_THREADS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

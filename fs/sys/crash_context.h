@@ -6,7 +6,6 @@
 #ifndef HOLDFAST_FS_SYS_CRASH_CONTEXT_H
 #define HOLDFAST_FS_SYS_CRASH_CONTEXT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define CRASH_CONTEXT_PIDS (1u << 22) /* The kernel's PID_MAX_LIMIT. */

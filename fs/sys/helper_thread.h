@@ -10,7 +10,6 @@
 #ifndef HOLDFAST_FS_SYS_HELPER_THREAD_H
 #define HOLDFAST_FS_SYS_HELPER_THREAD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,8 +3,6 @@
 #ifndef HOLDFAST_FS_SYS_HOST_H
 #define HOLDFAST_FS_SYS_HOST_H
 
-#include <stdbool.h>
-
 /* Return the absolute path of a mount point as it appears in the kernel's mount table.  The file
  * system mounted there is not accessed, because it may be dead: only the parent directory is
  * resolved.  If the last component is a symlink, its target is resolved in the same way.

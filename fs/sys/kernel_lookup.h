@@ -2,7 +2,6 @@
 #ifndef HOLDFAST_FS_SYS_KERNEL_LOOKUP_H
 #define HOLDFAST_FS_SYS_KERNEL_LOOKUP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Return true if this kernel is known to drop a cached name whose LOOKUP fails, and to look it up

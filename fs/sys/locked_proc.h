@@ -6,7 +6,6 @@
 #ifndef HOLDFAST_FS_SYS_LOCKED_PROC_H
 #define HOLDFAST_FS_SYS_LOCKED_PROC_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 #include <sys/types.h>

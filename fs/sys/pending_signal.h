@@ -2,7 +2,6 @@
 #ifndef HOLDFAST_FS_SYS_PENDING_SIGNAL_H
 #define HOLDFAST_FS_SYS_PENDING_SIGNAL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Return true if the thread is known to have no pending signal that ends or stops it. */

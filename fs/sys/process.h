@@ -20,7 +20,6 @@
 #ifndef HOLDFAST_FS_SYS_PROCESS_H
 #define HOLDFAST_FS_SYS_PROCESS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define LINEAGE_MAX 32u /* Maximum number of processes in a lineage. */

@@ -2,8 +2,6 @@
 #ifndef HOLDFAST_FS_SYS_SYSTEM_STATE_H
 #define HOLDFAST_FS_SYS_SYSTEM_STATE_H
 
-#include <stdbool.h>
-
 bool system_has_systemd(void);
 
 enum system_state {

@@ -8,7 +8,6 @@
 #include <pwd.h>
 #include <signal.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <uthash.h>

@@ -29,7 +29,6 @@
 #define HOLDFAST_FS_WATCH_INOTIFY_THREAD_H
 
 #include <bsd/sys/queue.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 #include <uthash.h>

@@ -2,8 +2,6 @@
 #ifndef HOLDFAST_AUTH_PASSWORD_HASH_H
 #define HOLDFAST_AUTH_PASSWORD_HASH_H
 
-#include <stdbool.h>
-
 /* Cost limits. Each keeps one verification at about a second. */
 #define PASSWORD_HASH_COST_MAX   14u      /* bcrypt */
 #define PASSWORD_HASH_ROUNDS_MAX 1000000u /* SHA-crypt */

@@ -16,7 +16,6 @@
 
 #include "raftstore/base/bytes.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

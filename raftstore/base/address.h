@@ -4,7 +4,6 @@
 #ifndef HOLDFAST_BASE_ADDRESS_H
 #define HOLDFAST_BASE_ADDRESS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define ADDRESS_HOST_BYTES_MAX 255

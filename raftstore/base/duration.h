@@ -4,7 +4,6 @@
 
 #include "raftstore/base/bytes.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Parse a duration. Units must be in descending order and appear at most once.

@@ -3,7 +3,6 @@
 #ifndef HOLDFAST_BASE_JSON_SET_H
 #define HOLDFAST_BASE_JSON_SET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <jansson.h>

@@ -125,8 +125,8 @@ void log_line_limited(
 const char *log_quote(struct bytes value)
 {
     /* The 12 extra bytes hold a final \xNN escape, "...", the closing quote and the NUL. */
-    static _Thread_local char ring[8][QUOTE_BYTES_MAX + 12];
-    static _Thread_local unsigned turn;
+    static thread_local char ring[8][QUOTE_BYTES_MAX + 12];
+    static thread_local unsigned turn;
     char *out = ring[turn++ % 8];
     size_t n = 0;
     out[n++] = '"';

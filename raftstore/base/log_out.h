@@ -7,7 +7,6 @@
 
 #include "raftstore/base/bytes.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Write one line that includes its newline. Return: false if it was dropped or truncated. */

@@ -2,8 +2,6 @@
 #ifndef HOLDFAST_BASE_NOTIFY_H
 #define HOLDFAST_BASE_NOTIFY_H
 
-#include <stdbool.h>
-
 /* Return true if $NOTIFY_SOCKET is set, which means that the program runs as a service. */
 bool notify_is_wanted(void);
 

@@ -58,7 +58,7 @@ int process_list_all(struct id_list *out)
 int process_list_range(uint32_t after, uint32_t last, size_t n_max, struct id_list *out)
 {
     /* readdir(3) would make the kernel look up a thousand processes beyond `last`. */
-    _Alignas(struct dirent64) char entries[1024];
+    alignas(struct dirent64) char entries[1024];
     if (after >= last)
         return 0;
     DIR *d = proc_open_directory(0, "..");

@@ -3,7 +3,6 @@
 #ifndef HOLDFAST_BASE_PROCESS_TREE_H
 #define HOLDFAST_BASE_PROCESS_TREE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -11,7 +11,6 @@
 #include "raftstore/base/bytes.h"
 #include "raftstore/base/random.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define TRACE_ID_BYTES        16u

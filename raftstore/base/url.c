@@ -2,7 +2,6 @@
 
 #include "raftstore/base/buf.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #define ALPHA  "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"

@@ -10,7 +10,6 @@
 #include "raftstore/client/boot_alarm.h"
 
 #include <bsd/sys/tree.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -16,7 +16,6 @@
 #ifndef HOLDFAST_CLIENT_BREAKER_H
 #define HOLDFAST_CLIENT_BREAKER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

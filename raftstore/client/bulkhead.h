@@ -12,7 +12,6 @@
 
 #include "raftstore/client/class.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 extern const char *const bulkhead_class_names[CLIENT_CLASSES]; /* "read", ... */

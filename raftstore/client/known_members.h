@@ -4,7 +4,6 @@
 #ifndef HOLDFAST_CLIENT_KNOWN_MEMBERS_H
 #define HOLDFAST_CLIENT_KNOWN_MEMBERS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>

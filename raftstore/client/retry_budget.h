@@ -11,7 +11,6 @@
 #ifndef HOLDFAST_CLIENT_RETRY_BUDGET_H
 #define HOLDFAST_CLIENT_RETRY_BUDGET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define RETRY_BUDGET_SPAN_NS UINT64_C(10000000000)

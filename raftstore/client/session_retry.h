@@ -7,8 +7,6 @@
 
 #include "raftstore/base/protocol.h"
 
-#include <stdbool.h>
-
 #define CLIENT_ATTEMPTS_MAX 3u /* Attempts for one command, including the first. */
 
 /* Return true if a result code (enum lock_code) means that the command's session has ended. */

@@ -3,8 +3,6 @@
 
 #include "raftstore/base/credentials.h"
 
-#include <stdalign.h>
-
 struct bytes arena_copy(struct arena *arena, struct bytes b)
 {
     return bytes_of(b.size > 0 ? memcpy(arena_alloc(arena, b.size), b.data, b.size) : NULL, b.size);

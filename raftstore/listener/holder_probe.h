@@ -36,7 +36,6 @@
 #include "raftstore/base/bytes.h"
 #include "raftstore/lock/lock.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

@@ -4,7 +4,6 @@
 #ifndef HOLDFAST_LISTENER_REQUESTS_H
 #define HOLDFAST_LISTENER_REQUESTS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/queue.h>

@@ -15,7 +15,6 @@
 
 #include "raftstore/base/bytes.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

@@ -12,7 +12,6 @@
 
 #include "raftstore/base/address.h"
 
-#include <stdbool.h>
 #include <uv.h>
 
 struct connector;

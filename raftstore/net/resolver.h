@@ -12,7 +12,6 @@
 #define HOLDFAST_NET_RESOLVER_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -14,7 +14,6 @@
 #define HOLDFAST_OPTIONS_OPTION_TABLE_H
 
 #include <getopt.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,8 +2,6 @@
 #ifndef HOLDFAST_OPTIONS_SUGGEST_H
 #define HOLDFAST_OPTIONS_SUGGEST_H
 
-#include <stdbool.h>
-
 /* Return true if `typed` is a likely typo of `known`. *ret_distance is the case-insensitive edit
  * distance, counting transpositions. */
 bool suggest_is_close(const char *typed, const char *known, unsigned *ret_distance);

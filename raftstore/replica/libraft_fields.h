@@ -3,7 +3,6 @@
 #ifndef HOLDFAST_REPLICA_LIBRAFT_FIELDS_H
 #define HOLDFAST_REPLICA_LIBRAFT_FIELDS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <raft.h>

@@ -4,7 +4,6 @@
 
 #include "raftstore/base/bytes.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* One command in a LogEntry. */

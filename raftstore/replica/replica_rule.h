@@ -6,7 +6,6 @@
 #ifndef HOLDFAST_REPLICA_REPLICA_RULE_H
 #define HOLDFAST_REPLICA_REPLICA_RULE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum replica_rule {

@@ -34,8 +34,8 @@ static const struct command_member {
 #define SIZE_PATHS  sizeof(struct bytes[LOCK_POOL_MAX])
 #define SIZE_LIMITS sizeof(struct lock_limits)
 #define CHECK_SIZE(number, type, name, member, level, sender)                                      \
-    _Static_assert(sizeof(((struct lock_command *)0)->member) == SIZE_##type,                      \
-                   #name " has the wrong type");
+    static_assert(sizeof(((struct lock_command *)0)->member) == SIZE_##type,                       \
+                  #name " has the wrong type");
 COMMAND_FIELDS(CHECK_SIZE)
 
 static bool put_number(struct lock_command *c, const struct command_member *m, uint64_t v)

@@ -2,7 +2,6 @@
 #ifndef HOLDFAST_STORE_STORE_FILES_H
 #define HOLDFAST_STORE_STORE_FILES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

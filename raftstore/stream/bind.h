@@ -7,7 +7,6 @@
 
 #include "raftstore/base/address.h"
 
-#include <stdbool.h>
 #include <uv.h>
 
 #define BIND_SOCKETS_MAX 4

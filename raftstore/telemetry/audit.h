@@ -20,7 +20,6 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/base/fields.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define AUDIT_QUEUE_BYTES_MAX ((size_t)4 * 1024 * 1024)

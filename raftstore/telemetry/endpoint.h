@@ -16,7 +16,6 @@
 #include "raftstore/base/address.h"
 #include "raftstore/base/buf.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -2,8 +2,6 @@
 #ifndef HOLDFAST_TELEMETRY_OTEL_VARIABLES_H
 #define HOLDFAST_TELEMETRY_OTEL_VARIABLES_H
 
-#include <stdbool.h>
-
 #define OTEL_NAME_BYTES_MAX 64u /* Buffer size for a variable name. */
 
 /* Return the value of an environment variable, or NULL if it is unset or empty. */

@@ -8,8 +8,6 @@
 
 #include "raftstore/telemetry/pairs.h"
 
-#include <stdbool.h>
-
 /* Return true if all names and values are valid in HTTP headers. */
 bool otlp_headers_valid(const struct pairs *headers);
 

@@ -2,8 +2,6 @@
 #ifndef HOLDFAST_TELEMETRY_OTLP_URL_H
 #define HOLDFAST_TELEMETRY_OTLP_URL_H
 
-#include <stdbool.h>
-
 #define OTLP_URLS_MAX 2
 
 enum otlp_url_kind {

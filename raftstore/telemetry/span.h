@@ -12,7 +12,6 @@
 
 #include "raftstore/base/trace.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

@@ -12,7 +12,6 @@
 
 #include "raftstore/base/bytes.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define IDENTITY_SCHEME         "holdfast:"

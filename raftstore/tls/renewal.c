@@ -3,7 +3,6 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/base/memory.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>

@@ -4,8 +4,6 @@
 
 #include "holdfast.pb-c.h"
 
-#include <stdbool.h>
-
 struct health_names {
     const char *id;
     const char *text;     /* Continues a sentence whose subject is the node. */

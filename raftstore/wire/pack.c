@@ -71,7 +71,7 @@ void *arena_alloc(struct arena *a, size_t size)
     if ((size_t)(a->end - a->next) < rounded) {
         size_t block_size = rounded > ARENA_BLOCK_BYTES ? rounded : ARENA_BLOCK_BYTES;
         struct arena_block *b = xmalloc(sizeof *b + block_size);
-        _Static_assert(sizeof *b % 16 == 0, "blocks keep the alignment of malloc");
+        static_assert(sizeof *b % 16 == 0, "blocks keep the alignment of malloc");
         b->next = a->blocks;
         b->size = block_size;
         a->blocks = b;

@@ -61,7 +61,6 @@
 
 #include "raftstore/base/bytes.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
 
 #include "raftstore/base/random.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define MS       UINT64_C(1000000)

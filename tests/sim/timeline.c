@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-_Static_assert(ALL_PATHS + SUBDIRECTORIES + CLIENTS_MAX <= 64, "a set of names has 64 bits");
+static_assert(ALL_PATHS + SUBDIRECTORIES + CLIENTS_MAX <= 64, "a set of names has 64 bits");
 
 struct timeline {
     struct buf *states; /* Each is an array of facts.  State 0 is empty. */

@@ -9,7 +9,6 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct lock_table;

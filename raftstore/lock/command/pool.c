@@ -58,7 +58,7 @@ static void add_if_independent(struct lock_command *busy, struct bytes path)
  * of them, only those qualify; otherwise all do. */
 static uint64_t eligible_paths(const struct op *o)
 {
-    _Static_assert(LOCK_POOL_MAX <= 64, "each path has a bit");
+    static_assert(LOCK_POOL_MAX <= 64, "each path has a bit");
     uint64_t awaited = 0;
     for (unsigned i = 0; i < o->c->n_paths; i++) {
         const struct path_node *lock = lock_at(o, i);

@@ -55,10 +55,10 @@ static void consider_delay(void)
     (void)swapcontext(&s->turn, &s->caller);
 }
 
-__typeof__(deadline_recount_ns) __real_deadline_recount_ns, __wrap_deadline_recount_ns;
-__typeof__(journal_add_order) __real_journal_add_order, __wrap_journal_add_order;
-__typeof__(journal_receipt) __real_journal_receipt, __wrap_journal_receipt;
-__typeof__(stopping_restore) __real_stopping_restore, __wrap_stopping_restore;
+typeof(deadline_recount_ns) __real_deadline_recount_ns, __wrap_deadline_recount_ns;
+typeof(journal_add_order) __real_journal_add_order, __wrap_journal_add_order;
+typeof(journal_receipt) __real_journal_receipt, __wrap_journal_receipt;
+typeof(stopping_restore) __real_stopping_restore, __wrap_stopping_restore;
 
 /* A poll of the members begins. */
 uint64_t __wrap_deadline_recount_ns(uint64_t kill_boot_ns, uint64_t now_boot_ns)

@@ -2,8 +2,6 @@
 #ifndef HOLDFAST_TESTS_IDLE_THREADS_H
 #define HOLDFAST_TESTS_IDLE_THREADS_H
 
-#include <stdbool.h>
-
 /* Return true if all other threads of this process were blocked at the same moment.  A thread that is
  * runnable or waits for the disk does not count as blocked. */
 bool threads_are_idle(void);

@@ -2,7 +2,6 @@
 #ifndef HOLDFAST_TESTS_SUPPORT_H
 #define HOLDFAST_TESTS_SUPPORT_H
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -10,7 +10,6 @@
 #include "tools/bench/holdfast_bench/histogram.h"
 #include "tools/bench/holdfast_bench/processes.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

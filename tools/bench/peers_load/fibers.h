@@ -3,8 +3,6 @@
 #ifndef HOLDFAST_BENCH_PEERS_LOAD_FIBERS_H
 #define HOLDFAST_BENCH_PEERS_LOAD_FIBERS_H
 
-#include <stdbool.h>
-
 /* Call run(0) to run(n - 1), each in its own fiber, and return when all calls have returned.
  *
  * @exchange: performs I/O whenever all fibers wait; returns 0 or a negative errno. It is not called

@@ -3,7 +3,6 @@
 #define HOLDFAST_BENCH_PEERS_LOAD_GRPC_H
 
 #include <protobuf-c/protobuf-c.h>
-#include <stdbool.h>
 
 struct grpc;
 

@@ -8,7 +8,6 @@
 
 #include "raftstore/base/buf.h"
 
-#include <stdbool.h>
 #include <uv.h>
 
 #define ASYNC_STDOUT_BYTES_MAX (1u << 20)

@@ -10,7 +10,6 @@
 
 #include "raftstore/base/buf.h"
 
-#include <stdbool.h>
 #include <termios.h>
 #include <uv.h>
 

@@ -21,7 +21,6 @@
 
 #include "holdfast.pb-c.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 #include <uthash.h>

@@ -8,7 +8,6 @@
 #include "tools/gateway/config/fleetlock_slots.h"
 #include "tools/gateway/config/origin.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define OPTIONS_EXIT_OK    0

@@ -3,8 +3,6 @@
 #ifndef HOLDFAST_TOOLS_GATEWAY_CONFIG_ORIGIN_H
 #define HOLDFAST_TOOLS_GATEWAY_CONFIG_ORIGIN_H
 
-#include <stdbool.h>
-
 /* Buffer size for a web origin.  Fits a scheme, a 253-byte host name and a port. */
 #define ORIGIN_BYTES_MAX 280u
 #define ORIGINS_MAX      32u

@@ -1,6 +1,5 @@
 #include "tools/gateway/http/framing.h"
 
-#include <stdbool.h>
 #include <string.h>
 #include <strings.h>
 

@@ -3,7 +3,6 @@
 #ifndef HOLDFAST_TOOLS_GATEWAY_TOKEN_AUTH_WAITER_H
 #define HOLDFAST_TOOLS_GATEWAY_TOKEN_AUTH_WAITER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/queue.h>
 

@@ -10,7 +10,6 @@
 
 #include <gnutls/abstract.h>
 #include <jansson.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

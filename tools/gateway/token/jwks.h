@@ -11,7 +11,6 @@
 
 #include "raftstore/base/bytes.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define JWKS_BYTES_MAX (256 * 1024) /* Maximum document size. */

@@ -12,7 +12,6 @@
 #include "raftstore/base/buf.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct jwks_place {

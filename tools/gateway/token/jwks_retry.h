@@ -4,8 +4,6 @@
 
 #include "raftstore/base/random.h"
 
-#include <stdbool.h>
-
 #define JWKS_BACKOFF_MAX_MS 60000
 /* Maximum backoff while no keys are cached; shorter because every token then fails. */
 #define JWKS_BACKOFF_EMPTY_MS 20000

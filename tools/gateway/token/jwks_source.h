@@ -19,7 +19,6 @@
 #include "tools/gateway/token/jwks.h"
 #include "tools/gateway/token/jwks_fetch.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

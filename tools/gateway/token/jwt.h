@@ -13,7 +13,6 @@
 #include "tools/gateway/token/jws.h"
 #include "tools/gateway/token/jwt_names.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
 #define HOLDFAST_TOOLS_GATEWAY_TOKEN_JWT_NAMES_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 struct jwt_names {

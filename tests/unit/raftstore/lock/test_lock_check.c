@@ -95,7 +95,7 @@ static void expect(const char *want)
 
 #define SPOIL(what, value, want)                                                                   \
     do {                                                                                           \
-        __typeof__(what) old_ = (what);                                                            \
+        typeof(what) old_ = (what);                                                                \
         (what) = (value);                                                                          \
         expect(want);                                                                              \
         (what) = old_;                                                                             \

@@ -248,7 +248,7 @@ static void deliver(unsigned id)
                        r->action == REGISTRY_FINISH_ROTATION ? r->newest : id);
     (void)snprintf(paths, sizeof paths, "%u", id);
     uint64_t version = registry_users_version(table);
-    __typeof__(model) before = model;
+    typeof(model) before = model;
     assert_int_equal(apply(r->action, PAY, key, paths, r->serial), model_apply(id));
     assert_int_equal(version == registry_users_version(table),
                      memcmp(&before, &model, sizeof model) == 0);

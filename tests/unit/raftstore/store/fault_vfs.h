@@ -2,7 +2,6 @@
 #ifndef HOLDFAST_TESTS_FAULT_VFS_H
 #define HOLDFAST_TESTS_FAULT_VFS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Become SQLite's default VFS for what is opened from now on; once a process. */

@@ -5,7 +5,6 @@
 #include "raftstore/stream/stream.h"
 #include "raftstore/wire/pack.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -1,6 +1,5 @@
 /* Tests when raftstore/tls/renewal reloads certificate files. */
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -8,8 +8,6 @@
 
 #include "tools/cli/setup/join/join_token.h"
 
-#include <stdbool.h>
-
 #include <jansson.h>
 
 #define INVITATIONS_MAX        64u
