@@ -11,8 +11,7 @@
 #define OPTIONS_GRACE "5s" /* The default of `grace=`. */
 
 /* Append an error line to *ret_message, which is initially NULL.  Return: -EINVAL. */
-int options_refuse(char **ret_message, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+[[gnu::format(printf, 2, 3)]] int options_refuse(char **ret_message, const char *format, ...);
 
 /* Return whether `word` occurs in `names`, a list separated by "," or ", ". */
 bool options_has_name(const char *names, const char *word);

@@ -61,10 +61,10 @@ void daemon_report_result(struct daemon *d, bool mounted, const char *message);
 bool daemon_is_restarted(const struct daemon *d);
 
 /* Log a startup warning, and queue it for the user who runs the mount command. */
-void daemon_warn(struct daemon *d, const char *format, ...) __attribute__((format(printf, 2, 3)));
+[[gnu::format(printf, 2, 3)]] void daemon_warn(struct daemon *d, const char *format, ...);
 
 /* Report that mounting has failed, and stop the daemon. */
-void daemon_fail(struct daemon *d, const char *format, ...) __attribute__((format(printf, 2, 3)));
+[[gnu::format(printf, 2, 3)]] void daemon_fail(struct daemon *d, const char *format, ...);
 
 /* Stop the jobs, and exit without unmounting, so that no program mistakes a local file for a lock. */
 void daemon_exit_mounted(struct daemon *d, int status);

@@ -29,7 +29,7 @@ struct source_probe {
     struct client *client;
 };
 
-static _Noreturn void refuse(const struct source_probe *p, const char *why)
+[[noreturn]] static void refuse(const struct source_probe *p, const char *why)
 {
     LOG_ERROR("cannot serve the existing mount with this configuration; check source= and tls=",
               "source=%s why=%s", log_quote(bytes_str(p->config->options->source)),
@@ -49,7 +49,7 @@ static void on_reply(void *arg, const struct client_reply *reply)
     _exit(0);
 }
 
-static _Noreturn void query(struct source_probe *p, uint64_t timeout_ms)
+[[noreturn]] static void query(struct source_probe *p, uint64_t timeout_ms)
 {
     char agent[VERSION_AGENT_BYTES], addresses[DAEMON_ADDRESSES_BYTES], *message = NULL;
     uv_loop_t loop;

@@ -201,10 +201,10 @@ allows_below(const struct policy_rights *rights, enum policy_verb verb, struct b
     return list_is_within(list, path);
 }
 
-static __attribute__((noinline)) bool check_composed(rights_check_fn *check,
-                                                     const struct policy_rights *rights,
-                                                     enum policy_verb verb,
-                                                     struct bytes path)
+[[gnu::noinline]] static bool check_composed(rights_check_fn *check,
+                                             const struct policy_rights *rights,
+                                             enum policy_verb verb,
+                                             struct bytes path)
 {
     struct buf composed = BUF_INIT;
     unicode_compose(path, &composed);

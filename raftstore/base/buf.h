@@ -37,9 +37,8 @@ void buf_add(struct buf *b, const void *data, size_t size);
 void buf_set(struct buf *b, struct bytes content);
 
 /* Append formatted text, without its NUL. */
-void buf_printf(struct buf *b, const char *format, ...) __attribute__((format(printf, 2, 3)));
-void buf_vprintf(struct buf *b, const char *format, va_list args)
-    __attribute__((format(printf, 2, 0)));
+[[gnu::format(printf, 2, 3)]] void buf_printf(struct buf *b, const char *format, ...);
+[[gnu::format(printf, 2, 0)]] void buf_vprintf(struct buf *b, const char *format, va_list args);
 
 /* Drop the first `size` bytes (at most buf.size), moving the rest down. */
 void buf_consume(struct buf *b, size_t size);
@@ -62,7 +61,7 @@ void *xmemdup(const void *data, size_t size);
     } while (0)
 
 /* Return an allocated, formatted string. Aborts when out of memory. */
-char *xasprintf(const char *format, ...) __attribute__((format(printf, 1, 2)));
-char *xvasprintf(const char *format, va_list args) __attribute__((format(printf, 1, 0)));
+[[gnu::format(printf, 1, 2)]] char *xasprintf(const char *format, ...);
+[[gnu::format(printf, 1, 0)]] char *xvasprintf(const char *format, va_list args);
 
 #endif

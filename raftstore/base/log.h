@@ -30,8 +30,8 @@ int log_level_parse(const char *word, enum log_level *ret_level);
 bool log_enabled(enum log_level level);
 
 /* Write one line.  `fields` is a printf format of key=value pairs, or "". */
-void log_line(enum log_level level, const char *msg, const char *fields, ...)
-    __attribute__((format(printf, 3, 4)));
+[[gnu::format(printf, 3, 4)]] void
+log_line(enum log_level level, const char *msg, const char *fields, ...);
 
 /* Return the total number of dropped lines. */
 uint64_t log_dropped(void);
@@ -42,11 +42,8 @@ struct log_limit {
     _Atomic uint64_t last_mono_ns; /* When the message was last logged; 0 = never. */
     _Atomic uint64_t n_left_out;
 };
-void log_line_limited(struct log_limit *limit,
-                      enum log_level level,
-                      const char *msg,
-                      const char *fields,
-                      ...) __attribute__((format(printf, 4, 5)));
+[[gnu::format(printf, 4, 5)]] void log_line_limited(
+    struct log_limit *limit, enum log_level level, const char *msg, const char *fields, ...);
 
 /* Return the value in double quotes, with control bytes, quotes and backslashes escaped as \xNN.
  * Output beyond 1024 bytes is truncated with "...".

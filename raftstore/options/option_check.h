@@ -21,7 +21,7 @@ unsigned option_n_refused(void); /* Errors reported so far. */
 int option_check_end(int status);
 
 /* Print a configuration warning on stderr. */
-void option_warn(const char *format, ...) __attribute__((format(printf, 1, 2)));
+[[gnu::format(printf, 1, 2)]] void option_warn(const char *format, ...);
 
 /* Report the result of loading the file or value of an option.
  * @rv: negative on failure.

@@ -80,7 +80,7 @@ void option_set_place(const char *path, unsigned line);
 
 /* Print an option error on stderr, prefixed with the program name.
  * Return: OPTION_EXIT_USAGE; -1 (continue) during --check. */
-int option_refuse(const char *format, ...) __attribute__((format(printf, 1, 2)));
+[[gnu::format(printf, 1, 2)]] int option_refuse(const char *format, ...);
 
 /* Report an invalid URL through option_refuse(), with its secrets redacted.
  * @name: the option name without dashes. */

@@ -18,8 +18,8 @@ int fail_with(int error, const char *path, const char *what, char **ret_message)
 
 /* Report a corrupt file: set *ret_message from the path and a printf format, and return -EBADMSG.
  */
-int fail_corrupt(char **ret_message, const char *path, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
+[[gnu::format(printf, 3, 4)]] int
+fail_corrupt(char **ret_message, const char *path, const char *format, ...);
 
 /* Set *ret_message for a SQLite call that failed with `rc`, and return a negative errno. */
 int sql_fail(sqlite3 *db, int rc, const char *path, const char *what, char **ret_message);
@@ -74,7 +74,7 @@ static inline void sql_close_p(sqlite3 **db)
     (void)sqlite3_close(*db);
 }
 
-#define SQL_STMT __attribute__((cleanup(sql_finalize_p))) sqlite3_stmt
-#define SQL_DB   __attribute__((cleanup(sql_close_p))) sqlite3
+#define SQL_STMT [[gnu::cleanup(sql_finalize_p)]] sqlite3_stmt
+#define SQL_DB   [[gnu::cleanup(sql_close_p)]] sqlite3
 
 #endif

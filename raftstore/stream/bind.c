@@ -18,8 +18,7 @@
 #define BACKLOG          65535       /* The kernel reduces this to net.core.somaxconn. */
 #define OWN_NAME_ADDRESS 0x7f000101u /* 127.0.1.1 */
 
-static int fail(char **ret_message, int rv, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
+[[gnu::format(printf, 3, 4)]] static int fail(char **ret_message, int rv, const char *format, ...);
 
 static int fail(char **ret_message, int rv, const char *format, ...)
 {

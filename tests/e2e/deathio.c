@@ -94,7 +94,7 @@ void *protobuf_c_message_unpack(const void *type, void *allocator, size_t size, 
     return real(type, allocator, size, data);
 }
 
-static void __attribute__((constructor)) spare_children(void)
+[[gnu::constructor]] static void spare_children(void)
 {
     if (getenv("DEATHIO_RENAME") != NULL)
         (void)unsetenv("LD_PRELOAD");

@@ -12,7 +12,7 @@
 
 static long (*next_ptrace)(enum __ptrace_request request, ...);
 
-__attribute__((constructor)) static void find_ptrace(void)
+[[gnu::constructor]] static void find_ptrace(void)
 {
     *(void **)&next_ptrace = dlsym(RTLD_NEXT, "ptrace");
 }

@@ -8,7 +8,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-__attribute__((visibility("default"))) ssize_t read(int fd, void *buf, size_t nbytes)
+[[gnu::visibility("default")]] ssize_t read(int fd, void *buf, size_t nbytes)
 {
     struct fuse_in_header head;
     uint32_t flags;

@@ -9,7 +9,7 @@
 
 #define NOTIFY_PRUNE 9
 
-__attribute__((visibility("default"))) ssize_t writev(int fd, const struct iovec *iovec, int count)
+[[gnu::visibility("default")]] ssize_t writev(int fd, const struct iovec *iovec, int count)
 {
     static const char line[] = "no_prune: refused a notification\n";
     struct fuse_out_header head = {};

@@ -49,7 +49,7 @@ static void on_child(void)
         check(chdir(directory), "other_mount: chdir"); /* The same path on mount B. */
 }
 
-__attribute__((constructor)) static void start(void)
+[[gnu::constructor]] static void start(void)
 {
     const char *given = getenv("SIDES"), *was_away = getenv("AWAY");
     char *colon;

@@ -67,7 +67,7 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* Report a violated invariant and abort. */
-_Noreturn void fuzz_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
+[[gnu::format(printf, 1, 2)]] [[noreturn]] void fuzz_fail(const char *format, ...);
 
 #define fuzz_require(condition, ...)                                                               \
     do {                                                                                           \

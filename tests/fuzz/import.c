@@ -274,7 +274,7 @@ static void edit(struct rows *r, struct feed *f)
             row->waiter.n_paths = feed_below(f, LOCK_PATHS_MAX + 1);
             break;
         }
-        /* fall through */
+        [[fallthrough]];
     default:
         if (r->at_level5 && (how & 7) == 7)
             edit_level5(row, f);

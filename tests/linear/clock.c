@@ -56,7 +56,7 @@ static int64_t true_ns(clockid_t clock)
     return (int64_t)t.tv_sec * SECOND_NS + t.tv_nsec;
 }
 
-__attribute__((constructor)) static void begin(void)
+[[gnu::constructor]] static void begin(void)
 {
     const char *path = getenv("CLOCKIO_FILE");
     int fd = path != NULL ? open(path, O_RDONLY | O_CLOEXEC) : -1;

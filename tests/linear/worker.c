@@ -50,7 +50,7 @@ uint64_t worker_now_ns(void)
 /* ---- the history ---- */
 
 /* Write each line with one call, so that a kill never leaves a partial line. */
-static void put(struct worker *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
+[[gnu::format(printf, 2, 3)]] static void put(struct worker *w, const char *format, ...);
 static void put(struct worker *w, const char *format, ...)
 {
     char line[2048];

@@ -55,9 +55,8 @@ bool world_is_quiet(const struct world *w);
 bool world_reads_again(struct world *w);
 struct call *world_call(struct world *w, uint64_t delay_ns, void (*fn)(struct call *c), void *arg);
 
-void world_trace(const struct world *w, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-void world_fail(struct world *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
+[[gnu::format(printf, 2, 3)]] void world_trace(const struct world *w, const char *format, ...);
+[[gnu::format(printf, 2, 3)]] void world_fail(struct world *w, const char *format, ...);
 uint64_t world_below(struct world *w, uint64_t bound);
 bool world_chance(struct world *w, unsigned permille);
 uint64_t world_between(struct world *w, uint64_t low, uint64_t high);

@@ -53,7 +53,7 @@ struct delay_queue {
 
 static volatile sig_atomic_t command_pid;
 
-static _Noreturn void die(const char *operation)
+[[noreturn]] static void die(const char *operation)
 {
     (void)fprintf(stderr,
                   "bench-delay: cannot %s: %s (requires root, /dev/net/tun and Linux 5.19)\n",

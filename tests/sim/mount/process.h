@@ -342,8 +342,7 @@ void process_cut_off(struct process *p);
 bool process_is_idle(const struct process *p);
 bool process_is_in_call(const struct process *p);
 bool process_chance(const struct process *p, unsigned permille);
-void process_fail(const struct process *p, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+[[gnu::format(printf, 2, 3)]] void process_fail(const struct process *p, const char *format, ...);
 
 /* Begin a call of the main thread; `then` gets its result. */
 struct kernel_call *process_call(struct process *p, const char *what, process_step then);

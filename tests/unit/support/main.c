@@ -8,7 +8,7 @@
 #define TESTS_MAX 256
 
 /* TEST_GROUP_FIXTURES() overrides this definition. */
-__attribute__((weak)) struct test_group test_group;
+[[gnu::weak]] struct test_group test_group;
 
 static struct CMUnitTest tests[TESTS_MAX];
 static int lines[TESTS_MAX];

@@ -17,11 +17,11 @@
  * The optional setup and teardown run before and after this test.  Either can be NULL. */
 #define TEST(function, ...)                                                                        \
     static void function(void **state);                                                            \
-    __attribute__((constructor)) static void register_##function(void)                             \
+    [[gnu::constructor]] static void register_##function(void)                                     \
     {                                                                                              \
         test_register(__LINE__, (struct CMUnitTest){#function, function, __VA_ARGS__});            \
     }                                                                                              \
-    static void function(__attribute__((unused)) void **state)
+    static void function([[maybe_unused]] void **state)
 
 /* Set the fixtures that run once, before the program's first test and after its last one. */
 #define TEST_GROUP_FIXTURES(setup, teardown) struct test_group test_group = {setup, teardown}

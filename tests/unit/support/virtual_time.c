@@ -28,7 +28,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define EXPORTED __attribute__((visibility("default")))
+#define EXPORTED [[gnu::visibility("default")]]
 
 #define TIMER_FDS 1024
 /* A non-blocking poll that finds no event takes this long, so that polling loops terminate. */

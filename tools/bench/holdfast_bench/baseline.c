@@ -203,11 +203,11 @@ static int node_start(struct baseline_node *n,
 }
 
 /* Main function of a node process, which runs until the parent kills it. */
-static _Noreturn void node_main(struct baseline_node *n,
-                                unsigned id,
-                                const char *directory,
-                                const uint16_t *ports,
-                                unsigned nodes)
+[[noreturn]] static void node_main(struct baseline_node *n,
+                                   unsigned id,
+                                   const char *directory,
+                                   const uint16_t *ports,
+                                   unsigned nodes)
 {
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     (void)signal(SIGPIPE, SIG_IGN); /* Otherwise one node's exit would kill the others. */

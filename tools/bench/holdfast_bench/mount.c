@@ -210,7 +210,7 @@ static bool mount_set_up(struct mount_client *c)
     return true;
 }
 
-static _Noreturn void client_main(struct mount_client *c)
+[[noreturn]] static void client_main(struct mount_client *c)
 {
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (!mount_set_up(c)) {

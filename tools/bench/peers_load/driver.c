@@ -284,14 +284,14 @@ make_client(const struct load_options *o, struct load_shared *sh, unsigned numbe
     };
 }
 
-static _Noreturn void run_process(struct load_client c)
+[[noreturn]] static void run_process(struct load_client c)
 {
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     (void)client_main(&c);
     _exit(0);
 }
 
-static _Noreturn void fail_setup(struct load_client c, const char *what, int status)
+[[noreturn]] static void fail_setup(struct load_client c, const char *what, int status)
 {
     failed(&c, what, status);
     atomic_fetch_add(&c.shared->n_failed, 1);
@@ -306,7 +306,7 @@ static void run_fiber(unsigned number)
     (void)client_main(&clients[number]);
 }
 
-static _Noreturn void run_fibers(const struct load_options *o, struct load_shared *sh)
+[[noreturn]] static void run_fibers(const struct load_options *o, struct load_shared *sh)
 {
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     for (unsigned i = 0; i < o->clients; i++)
@@ -317,7 +317,7 @@ static _Noreturn void run_fibers(const struct load_options *o, struct load_share
     _exit(0);
 }
 
-static _Noreturn void run_threads(const struct load_options *o, struct load_shared *sh)
+[[noreturn]] static void run_threads(const struct load_options *o, struct load_shared *sh)
 {
     static pthread_t threads[LOAD_CLIENTS_MAX];
     gid_t group = o->threads_uid;

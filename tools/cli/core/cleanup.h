@@ -22,7 +22,7 @@ static inline void free_variable(void *address)
 }
 
 /* `deinit` receives the address of the variable. */
-#define AUTO(deinit) __attribute__((cleanup(deinit)))
+#define AUTO(deinit) [[gnu::cleanup(deinit)]]
 #define AUTO_BUF     AUTO(buf_deinit)
 #define AUTO_FREE    AUTO(free_variable)
 

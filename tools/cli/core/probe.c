@@ -95,8 +95,7 @@ typedef void probe_function(int out, const char *target);
 
 /* Run the probe in the child.  Close inherited descriptors first, so that a hung child does not
  * keep another process's pipe open. */
-static void __attribute__((noreturn))
-run_probe(int out, const char *target, probe_function *function)
+[[noreturn]] static void run_probe(int out, const char *target, probe_function *function)
 {
     int nothing = open("/dev/null", O_RDWR);
     for (int fd = 0; fd < 3; fd++)

@@ -35,7 +35,7 @@ static char *open_notify_socket(struct service *s)
     return xasprintf("@%s", address.sun_path + 1);
 }
 
-static _Noreturn void
+[[noreturn]] static void
 exec_daemon(const struct service *s, const char *path, const char *const *arguments, pid_t parent)
 {
     const char *argv[ARGUMENTS_MAX + 2] = {path};

@@ -172,7 +172,8 @@ static int detach(int link_fd)
     return signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
 }
 
-static _Noreturn void supervise(const struct workspace *w, const struct endpoints *e, int link_fd)
+[[noreturn]] static void
+supervise(const struct workspace *w, const struct endpoints *e, int link_fd)
 {
     /* The data is discarded, so only the mount needs an orderly shutdown. */
     struct dev_supervisor s = {

@@ -324,7 +324,7 @@ static void start_sentry(struct job_state *s, int link_fd)
 
 /* Run the witness, in a new child process that blocks all signals.
  * The reply to a request follows the notes of all signals that arrived before the request. */
-static _Noreturn void witness_run(struct job_state *s, int link_fd)
+[[noreturn]] static void witness_run(struct job_state *s, int link_fd)
 {
     helper_rename("run-witness");
     int signal_fd = helper_begin(link_fd);

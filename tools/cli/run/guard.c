@@ -261,7 +261,7 @@ static int lock_object(struct dl_phdr_info *object, size_t size, void *arg)
  * mlockall(2) would load all shared libraries, and exceeds an ordinary user's limit of 8 MiB.  Failures
  * are ignored, because a container may allow less than that.  The function must not be inlined, because
  * `stack` stands for the frames of its caller's later calls. */
-__attribute__((noinline)) static void resident_lock_memory(const void *shared, size_t size)
+[[gnu::noinline]] static void resident_lock_memory(const void *shared, size_t size)
 {
     char stack[STACK_BYTES] = "";
     (void)mallopt(M_MMAP_MAX, 0);
@@ -296,7 +296,7 @@ static void become_resident(struct guard *g)
     g->may_mlock = false;
 }
 
-static _Noreturn void exit_as_orphan(const struct guard *g)
+[[noreturn]] static void exit_as_orphan(const struct guard *g)
 {
     if (g->config->free_locks != NULL)
         g->config->free_locks(g->config->locks_arg,

@@ -112,7 +112,7 @@ struct guard_config {
 };
 
 /* Run the guard in a new child process that blocks all signals. */
-_Noreturn void guard_run(const struct guard_config *config);
+[[noreturn]] void guard_run(const struct guard_config *config);
 
 /* ---- helper.c: what the guard and the witness have in common ---- */
 

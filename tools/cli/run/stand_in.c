@@ -96,7 +96,7 @@ void run_free_locks(void *arg, int exit_code)
     cli_disconnect(r->cli);
 }
 
-static _Noreturn void guard_wait(struct run *r, int link_fd)
+[[noreturn]] static void guard_wait(struct run *r, int link_fd)
 {
     char byte;
     (void)setsid();

@@ -3,6 +3,6 @@
 #define HOLDFAST_TOOLS_CLI_STATUS_WRAP_H
 
 /* Print a line and a newline.  On a terminal, wrap it between words and indent the continuation. */
-void print_wrapped(const char *format, ...) __attribute__((format(printf, 1, 2)));
+[[gnu::format(printf, 1, 2)]] void print_wrapped(const char *format, ...);
 
 #endif

@@ -214,7 +214,7 @@ static bool draw_row(void *arg, const struct top_row *row)
     return true;
 }
 
-static void __attribute__((format(printf, 4, 5)))
+[[gnu::format(printf, 4, 5)]] static void
 draw_text(struct buf *out, size_t width, const char *attribute, const char *format, ...)
 {
     struct buf text = BUF_INIT;

@@ -113,8 +113,8 @@ static inline struct bytes request_subject(const struct http_request *request)
 }
 
 /* Add a header to the response.  Call before responding. */
-void request_header(struct http_request *request, const char *name, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
+[[gnu::format(printf, 3, 4)]] void
+request_header(struct http_request *request, const char *name, const char *format, ...);
 
 /* Respond with JSON.  Closes the open object (codec/json_write.h) and takes ownership of its
  * buffer. */
@@ -145,12 +145,12 @@ extern const struct problem PROBLEM_BAD_REQUEST, PROBLEM_BAD_LOCK_ID, PROBLEM_NO
 
 /* Return a problem document as an open JSON object, so that the caller can add members.  `format`
  * produces the `detail` member. */
-struct buf problem_begin(const struct problem *p, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+[[gnu::format(printf, 2, 3)]] struct buf
+problem_begin(const struct problem *p, const char *format, ...);
 
 /* Respond with a problem document.  Status 503 includes Retry-After. */
-void problem_respond(struct http_request *request, const struct problem *p, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
+[[gnu::format(printf, 3, 4)]] void
+problem_respond(struct http_request *request, const struct problem *p, const char *format, ...);
 /* Respond with a document from problem_begin(), and take ownership of it. */
 void problem_respond_json(struct http_request *request,
                           const struct problem *p,

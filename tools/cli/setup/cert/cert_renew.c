@@ -260,7 +260,7 @@ int cert_refresh(struct cli *cli)
 
 /* Run passes until a signal terminates the process, which is safe because each file is replaced
  * atomically.  A failed pass is retried with exponential backoff. */
-__attribute__((noreturn)) static void watch(struct cli *cli)
+[[noreturn]] static void watch(struct cli *cli)
 {
     struct renewal_pass p = {.cli = cli, .prints = true};
     int64_t wait_s = 1;

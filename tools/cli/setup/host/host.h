@@ -66,7 +66,7 @@ int host_need_user(const char *name);
 
 /* In a child process, execute a program from $PATH or an sbin directory.  Exits with 127 on
  * failure. */
-void host_exec(const char *const *argv) __attribute__((noreturn));
+[[noreturn]] void host_exec(const char *const *argv);
 
 /* ---- host_changes.c -------------------------------------------------------------------------- */
 

@@ -50,7 +50,7 @@ char *admission_invitations(const char *dir)
     return xasprintf("%s/invitations", dir);
 }
 
-static char *refuse(const char *format, ...) __attribute__((format(printf, 1, 2)));
+[[gnu::format(printf, 1, 2)]] static char *refuse(const char *format, ...);
 
 static char *refuse(const char *format, ...)
 {
