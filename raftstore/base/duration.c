@@ -1,6 +1,7 @@
 #include "raftstore/base/duration.h"
 
 #include <errno.h>
+#include <stdckdint.h>
 
 #define DURATION_MS_MAX (UINT64_C(1) << 53)
 
@@ -13,8 +14,7 @@ int number_parse(struct bytes text, uint64_t *ret_number)
     for (size_t i = 0; i < text.size; i++) {
         if (p[i] < '0' || p[i] > '9')
             return -EINVAL;
-        if (__builtin_mul_overflow(value, 10u, &value) ||
-            __builtin_add_overflow(value, (uint64_t)(p[i] - '0'), &value))
+        if (ckd_mul(&value, value, 10u) || ckd_add(&value, value, (uint64_t)(p[i] - '0')))
             return -EINVAL;
     }
     *ret_number = value;

@@ -1,5 +1,7 @@
 #include "raftstore/client/breaker.h"
 
+#include <stdckdint.h>
+
 const char *const breaker_state_names[BREAKER_STATES] = {
     [BREAKER_CLOSED] = "closed",
     [BREAKER_OPEN] = "open",
@@ -9,7 +11,7 @@ const char *const breaker_state_names[BREAKER_STATES] = {
 static uint64_t later(uint64_t ns, uint64_t by_ns)
 {
     uint64_t sum;
-    return __builtin_add_overflow(ns, by_ns, &sum) ? UINT64_MAX : sum;
+    return ckd_add(&sum, ns, by_ns) ? UINT64_MAX : sum;
 }
 
 /* Return `ns` doubled `times` times and capped at max_ns, with up to half subtracted as jitter. */
