@@ -1,5 +1,4 @@
-/* Access to the files compiled into the gateway: packaging/openapi.json and the web UI (ui/).
- * embed.py generates the implementation. */
+/* Access to the files compiled into the gateway: packaging/openapi.json and the web UI (ui/). */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CORE_EMBEDDED_H
 #define HOLDFAST_TOOLS_GATEWAY_CORE_EMBEDDED_H
 
