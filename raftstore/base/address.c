@@ -1,5 +1,7 @@
 #include "raftstore/base/address.h"
 
+#include "raftstore/base/duration.h"
+
 #include <arpa/inet.h>
 #include <errno.h>
 #include <stdio.h>
@@ -7,13 +9,8 @@
 
 static int parse_port(const char *text, uint16_t *ret_port)
 {
-    unsigned long value = 0;
-    size_t n = strspn(text, "0123456789");
-    if (n == 0 || n > 5 || text[n] != '\0')
-        return -EINVAL;
-    for (size_t i = 0; i < n; i++)
-        value = value * 10 + (unsigned long)(text[i] - '0');
-    if (value > UINT16_MAX)
+    uint64_t value;
+    if (strlen(text) > 5 || number_parse(bytes_str(text), &value) < 0 || value > UINT16_MAX)
         return -EINVAL;
     *ret_port = (uint16_t)value;
     return 0;

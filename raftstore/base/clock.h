@@ -6,11 +6,18 @@
 #ifndef HOLDFAST_BASE_CLOCK_H
 #define HOLDFAST_BASE_CLOCK_H
 
+#include <stdckdint.h>
 #include <stdint.h>
 
 #define NS_PER_US UINT64_C(1000)
 #define NS_PER_MS UINT64_C(1000000)
 #define NS_PER_S  UINT64_C(1000000000)
+
+/* Return the time `by_ns` after `ns`, or UINT64_MAX, which means never, if the sum overflows. */
+static inline uint64_t clock_later_ns(uint64_t ns, uint64_t by_ns)
+{
+    return ckd_add(&ns, ns, by_ns) ? UINT64_MAX : ns;
+}
 
 struct clock {
     uint64_t (*mono_ns)(const struct clock *c); /* Monotonic. */

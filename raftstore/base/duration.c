@@ -71,9 +71,9 @@ int duration_parse(struct bytes text, bool bare_is_seconds, uint64_t *ret_ms)
         struct bytes name = bytes_of(behind.data, span(behind, false));
         uint64_t ms = unit_ms(name);
         if (ms == 0 || ms >= last_ms || number_parse(digits, &number) < 0 ||
-            number > (DURATION_MS_MAX - total) / ms)
+            ckd_mul(&number, number, ms) || ckd_add(&total, total, number) ||
+            total > DURATION_MS_MAX)
             return -EINVAL;
-        total += number * ms;
         last_ms = ms;
         text = rest(behind, name.size);
     }

@@ -1,18 +1,12 @@
 #include "raftstore/client/breaker.h"
 
-#include <stdckdint.h>
+#include "raftstore/base/clock.h"
 
 const char *const breaker_state_names[BREAKER_STATES] = {
     [BREAKER_CLOSED] = "closed",
     [BREAKER_OPEN] = "open",
     [BREAKER_HALF_OPEN] = "half-open",
 };
-
-static uint64_t later(uint64_t ns, uint64_t by_ns)
-{
-    uint64_t sum;
-    return ckd_add(&sum, ns, by_ns) ? UINT64_MAX : sum;
-}
 
 /* Return `ns` doubled `times` times and capped at max_ns, with up to half subtracted as jitter. */
 static uint64_t pause_ns(uint64_t ns, uint64_t max_ns, unsigned times, uint64_t random)
@@ -28,7 +22,7 @@ uint64_t breaker_due_ns(const struct breaker *b, uint64_t pause_max_ns)
 {
     if (b->state == BREAKER_HALF_OPEN)
         return UINT64_MAX;
-    uint64_t latest = later(b->since_ns, pause_max_ns);
+    uint64_t latest = clock_later_ns(b->since_ns, pause_max_ns);
     return b->until_ns < latest ? b->until_ns : latest;
 }
 
@@ -65,7 +59,8 @@ bool breaker_trip(struct breaker *b,
         return false;
     b->state = BREAKER_OPEN;
     b->since_ns = now_ns;
-    b->until_ns = later(now_ns, pause_ns(rule->open_ns, rule->open_max_ns, b->n_again, random));
+    b->until_ns =
+        clock_later_ns(now_ns, pause_ns(rule->open_ns, rule->open_max_ns, b->n_again, random));
     b->n_again++;
     b->n_opened++;
     return true;
@@ -82,7 +77,8 @@ bool breaker_fail(struct breaker *b,
     if (b->state == BREAKER_HALF_OPEN || b->failures >= rule->failures_max)
         return breaker_trip(b, rule, now_ns, random);
     b->since_ns = now_ns;
-    b->until_ns = later(now_ns, pause_ns(rule->retry_ns, rule->open_ns, b->failures - 1, random));
+    b->until_ns =
+        clock_later_ns(now_ns, pause_ns(rule->retry_ns, rule->open_ns, b->failures - 1, random));
     return false;
 }
 

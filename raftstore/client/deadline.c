@@ -2,7 +2,6 @@
 
 #include "raftstore/base/clock.h"
 
-#include <stdckdint.h>
 #include <sys/param.h>
 
 #define DRIFT_DIVISOR  128u
@@ -39,9 +38,7 @@ uint64_t deadline_boot_ns(const struct deadline_pair *pair, uint64_t deadline_ns
         return 1;
     uint64_t span = deadline_ns - pair->stamp_ns;
     uint64_t drift = span / DRIFT_DIVISOR + 1 + DRIFT_FIXED_NS; /* + 1: rounded up. */
-    uint64_t sum;
-    if (ckd_add(&sum, pair->sent_boot_ns, span))
-        sum = UINT64_MAX;
+    uint64_t sum = clock_later_ns(pair->sent_boot_ns, span);
     return sum > drift ? sum - drift : 1;
 }
 

@@ -1,5 +1,7 @@
 #include "raftstore/tls/identity.h"
 
+#include "raftstore/base/duration.h"
+
 #include <errno.h>
 #include <stdio.h>
 
@@ -30,16 +32,7 @@ static bool name_valid(const char *p, size_t size)
 /* Parse a positive decimal number without leading zeros. */
 static bool parse_id(const char *p, size_t size, uint64_t *ret)
 {
-    uint64_t id = 0;
-    if (size == 0 || size > 18 || p[0] == '0')
-        return false;
-    for (size_t i = 0; i < size; i++) {
-        if (p[i] < '0' || p[i] > '9')
-            return false;
-        id = id * 10 + (uint64_t)(p[i] - '0');
-    }
-    *ret = id;
-    return true;
+    return size > 0 && size <= 18 && p[0] != '0' && number_parse(bytes_of(p, size), ret) == 0;
 }
 
 int identity_parse(struct bytes uri, struct identity *ret)
