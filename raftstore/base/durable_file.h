@@ -16,12 +16,12 @@ struct durable_file_owner {
 /* Create or replace a file atomically, and sync it and its directory.  A symbolic link is followed.
  *
  * @owner: if NULL, an existing file keeps its owner and mode, and `mode` applies to a new file. */
-int durable_file_replace(const char *path,
-                         struct bytes data,
-                         mode_t mode,
-                         const struct durable_file_owner *owner);
+[[nodiscard]] int durable_file_replace(const char *path,
+                                       struct bytes data,
+                                       mode_t mode,
+                                       const struct durable_file_owner *owner);
 
 /* Sync the directory that contains `path`, after `path` was created, renamed or removed. */
-int durable_file_sync_parent(const char *path);
+[[nodiscard]] int durable_file_sync_parent(const char *path);
 
 #endif

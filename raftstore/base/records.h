@@ -20,17 +20,17 @@
 struct records;
 
 /* Create an empty store. Return: 0 or a negative errno. */
-int records_new(struct records **ret_records);
+[[nodiscard]] int records_new(struct records **ret_records);
 
 /* Open the store of a process that has exited.
  * @fd: the store's descriptor; owned by the store on success.
  * Return: 0; -EBADMSG if it is corrupt, has another format, or ran out of memory; another negative
  * errno. */
-int records_open(int fd, struct records **ret_records);
+[[nodiscard]] int records_open(int fd, struct records **ret_records);
 
 /* Copy the last commit of a store whose writer may still be running.
  * Return: as records_open(), or -EAGAIN if the writer has committed during the copy. */
-int records_snapshot(int fd, struct records **ret_records);
+[[nodiscard]] int records_snapshot(int fd, struct records **ret_records);
 
 /* Unmap and close the store. Accepts NULL. */
 void records_close(struct records *r);

@@ -31,7 +31,7 @@
 #include "raftstore/client/client.h"
 
 /* Check that this version can resume from the crash-recovery records. Return: 0 or -EBADMSG. */
-int client_check_records(const struct records *r);
+[[nodiscard]] int client_check_records(const struct records *r);
 
 /* Return the local deadline (boot time) of the recorded session; 0 if there is no live session.
  *
@@ -64,7 +64,7 @@ uint64_t client_claimable_of_call(const struct client *c, uint64_t call_id, uint
 /* Claim a command that the previous process left pending. `cb` receives its outcome as if
  * client_command() had just been called.
  * Return: 0; -ENOENT if there is no such unclaimed command; -ESHUTDOWN if closing. */
-int client_claim(
+[[nodiscard]] int client_claim(
     struct client *c, uint64_t handle, uint64_t timeout_ms, client_result_cb cb, void *arg);
 
 /* Use the session of another process.  Call directly after client_new().

@@ -227,7 +227,7 @@ void db_close(struct history_db *d)
     buf_deinit(&d->segments);
 }
 
-static int copy_file(const char *from, const char *to, const char *name)
+[[nodiscard]] static int copy_file(const char *from, const char *to, const char *name)
 {
     uv_fs_t request;
     char *source = files_path(from, name), *target = files_path(to, name);

@@ -86,7 +86,8 @@ struct history_task {
 };
 
 /* Start the thread.  This does no I/O.  Return: 0 or a negative errno. */
-int history_start(uv_loop_t *loop, const struct history_config *config, struct history **ret);
+[[nodiscard]] int
+history_start(uv_loop_t *loop, const struct history_config *config, struct history **ret);
 
 /* Copy the history of the data directory `from` into a new one that continues its log after `index`.
  * A failure is only logged.

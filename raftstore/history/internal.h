@@ -82,9 +82,9 @@ uint64_t db_run(struct history_db *d, sqlite3_stmt *stmt);
 bool db_row(struct history_db *d, sqlite3_stmt *stmt);
 
 /* Open the file if necessary, and begin a transaction.  Return: false if the file is unusable. */
-bool db_begin(struct history_db *d);
+[[nodiscard]] bool db_begin(struct history_db *d);
 /* Commit.  After an error, close the file, remove it if it is corrupt, and return false. */
-bool db_end(struct history_db *d);
+[[nodiscard]] bool db_end(struct history_db *d);
 void db_close(struct history_db *d);
 uint64_t db_used_bytes(struct history_db *d);
 

@@ -107,10 +107,10 @@ void registry_drop(struct lock_table *t, const struct registry_record *r);
 enum lock_code registry_apply(struct lock_table *t, const struct lock_command *c);
 /* Drop the keys of the members, because a restored cluster can give their ids to other hosts. */
 void registry_unbind_nodes(struct lock_table *t);
-int registry_export(const struct lock_table *t,
-                    int (*visit)(void *arg, const struct lock_row *row),
-                    void *arg);
-int registry_import(struct lock_table *t, const struct lock_row *row);
+[[nodiscard]] int registry_export(const struct lock_table *t,
+                                  int (*visit)(void *arg, const struct lock_row *row),
+                                  void *arg);
+[[nodiscard]] int registry_import(struct lock_table *t, const struct lock_row *row);
 void registry_digest(struct lock_table *sum, const struct lock_table *t);
 void registry_free(struct lock_table *t);
 

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 /* fsync a directory. Return: 0, or a negative errno. */
-static int sync_directory(const char *path)
+[[nodiscard]] static int sync_directory(const char *path)
 {
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)

@@ -90,7 +90,7 @@ static void merge_related(const char *path, const struct restore_source *old, st
     r->has_old_data = true;
     r->knows_leases |= old->index >= r->source.index && !is_reverted(path);
     if (is_newer)
-        (void)lock_export(old->table, visit_ttl, &r->ttl_ms);
+        (void)lock_export(old->table, visit_ttl, &r->ttl_ms); /* visit_ttl() cannot fail. */
     if (r->history == nullptr || old->index > r->history_index) {
         free(r->history);
         r->history = xstrdup(path);
@@ -298,12 +298,12 @@ static int merge(uv_loop_t *loop,
 /* Create the new data directory from the recovered state, waiting for old leases to
  * expire. The directory is locked before the wait, so that no other process bootstraps a cluster in
  * it. */
-static int restore(uv_loop_t *loop,
-                   const struct node_config *config,
-                   struct recovered *r,
-                   const struct node_restore_options *opt,
-                   struct bytes conf,
-                   char **ret_message)
+[[nodiscard]] static int restore(uv_loop_t *loop,
+                                 const struct node_config *config,
+                                 struct recovered *r,
+                                 const struct node_restore_options *opt,
+                                 struct bytes conf,
+                                 char **ret_message)
 {
     const struct store_loaded *loaded;
     struct store *s;
@@ -361,7 +361,7 @@ int node_restore(const struct node_config *config,
         r.gap = opt->take_over ? REPLICA_ERA_GAP : INDEX_GAP;
         r.index = r.source.index + r.gap;
         r.newest = r.source.index;
-        (void)lock_export(r.source.table, visit_ttl, &r.ttl_ms);
+        (void)lock_export(r.source.table, visit_ttl, &r.ttl_ms); /* visit_ttl() cannot fail. */
         rv = restore(&loop, config, &r, opt, conf, ret_message);
     }
     restore_source_deinit(&copy);

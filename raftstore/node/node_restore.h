@@ -39,9 +39,9 @@ struct node_restore_options {
  *
  * Return: 0; -EINVAL invalid members, or no wait; -EBUSY a directory is in use; -EEXIST the target already
  * belongs to a cluster; -EBADMSG or -ENOTSUP unusable source; another negative errno. */
-int node_restore(const struct node_config *config,
-                 const struct node_restore_options *opt,
-                 char **ret_message);
+[[nodiscard]] int node_restore(const struct node_config *config,
+                               const struct node_restore_options *opt,
+                               char **ret_message);
 
 /* Verify a snapshot file or data directory without changing it, and print a JSON summary.
  * @policy: the policy file, or NULL. Return: as node_restore(). */

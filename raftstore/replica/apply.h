@@ -13,14 +13,14 @@
  * command and its effects. Both pointers are valid only during the callback.
  * Return: 0, or -EBADMSG if the entry or one of its commands is malformed. That error is fatal:
  * earlier commands may already have been applied. */
-int apply_log_entry(struct lock_table *t,
-                    struct arena *a,
-                    uint64_t index,
-                    struct bytes entry,
-                    void (*each)(void *arg,
-                                 unsigned position,
-                                 const struct lock_command *command,
-                                 const struct lock_effects *effects),
-                    void *arg);
+[[nodiscard]] int apply_log_entry(struct lock_table *t,
+                                  struct arena *a,
+                                  uint64_t index,
+                                  struct bytes entry,
+                                  void (*each)(void *arg,
+                                               unsigned position,
+                                               const struct lock_command *command,
+                                               const struct lock_effects *effects),
+                                  void *arg);
 
 #endif

@@ -102,7 +102,7 @@ static int write_row(void *arg, const struct lock_row *row)
     return sql_run(w->cursors[i].stmt, w->path, "cannot write", &w->message);
 }
 
-static int write_meta(struct writer *w)
+[[nodiscard]] static int write_meta(struct writer *w)
 {
     SQL_STMT *stmt = NULL;
     int error =
@@ -161,7 +161,8 @@ static int make_tables(struct writer *w)
 }
 
 /* Write the schema, rows and metadata to an open database. */
-static int write_database(struct writer *w, const struct lock_table *table, int64_t wall_offset_ns)
+[[nodiscard]] static int
+write_database(struct writer *w, const struct lock_table *table, int64_t wall_offset_ns)
 {
     w->version = snapshot_version(lock_level(table));
     for (unsigned i = 0; i < SNAPSHOT_TABLES; i++)

@@ -37,18 +37,18 @@ uint64_t snapshot_meta_sum(struct snapshot_meta *m, int version);
 
 /* Write a snapshot file as snapshot_file_write() does, but fail with -ECANCELED once *stop is true.
  * `stop` may be NULL. */
-int snapshot_file_write_until(const char *path,
-                              const struct lock_table *table,
-                              const struct replica_snapshot_info *snapshot,
-                              int64_t wall_offset_ns,
-                              const atomic_bool *stop,
-                              char **ret_message);
+[[nodiscard]] int snapshot_file_write_until(const char *path,
+                                            const struct lock_table *table,
+                                            const struct replica_snapshot_info *snapshot,
+                                            int64_t wall_offset_ns,
+                                            const atomic_bool *stop,
+                                            char **ret_message);
 
 /* Parse a snapshot from memory as snapshot_file_read_bytes() does, but fail with -ECANCELED once
  * *stop is true. `stop` may be NULL. */
-int snapshot_file_read_bytes_until(struct bytes in,
-                                   const atomic_bool *stop,
-                                   struct lock_table **ret_table,
-                                   struct replica_snapshot_info *ret_snapshot);
+[[nodiscard]] int snapshot_file_read_bytes_until(struct bytes in,
+                                                 const atomic_bool *stop,
+                                                 struct lock_table **ret_table,
+                                                 struct replica_snapshot_info *ret_snapshot);
 
 #endif

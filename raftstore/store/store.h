@@ -81,29 +81,29 @@ struct store_loaded {
  * @ret_message: on failure, a malloc()ed error message with a remedy; the caller frees it.
  * Return: 0; -EBUSY if another process uses the directory; -EBADMSG if it is corrupt; another
  * negative errno. */
-int store_open(const struct store_config *config,
-               struct store **ret_store,
-               const struct store_loaded **ret_loaded,
-               char **ret_message);
+[[nodiscard]] int store_open(const struct store_config *config,
+                             struct store **ret_store,
+                             const struct store_loaded **ret_loaded,
+                             char **ret_message);
 void store_loaded_free(struct store *s);
 
 /* Initialize a fresh directory with its node and cluster ids and, optionally, the bootstrap entry.
  * Blocks. */
-int store_initialise(struct store *s,
-                     uint64_t node_id,
-                     uint64_t cluster_id,
-                     const struct replica_entry *entries,
-                     unsigned n_entries,
-                     char **ret_message);
+[[nodiscard]] int store_initialise(struct store *s,
+                                   uint64_t node_id,
+                                   uint64_t cluster_id,
+                                   const struct replica_entry *entries,
+                                   unsigned n_entries,
+                                   char **ret_message);
 
 /* Initialize a fresh directory from a finished snapshot file at store_snapshot_temp_path(). Blocks.
  * Only store_close() may follow. */
-int store_bootstrap_from_snapshot(struct store *s,
-                                  uint64_t node_id,
-                                  uint64_t cluster_id,
-                                  const struct replica_snapshot_info *snapshot,
-                                  const char *path,
-                                  char **ret_message);
+[[nodiscard]] int store_bootstrap_from_snapshot(struct store *s,
+                                                uint64_t node_id,
+                                                uint64_t cluster_id,
+                                                const struct replica_snapshot_info *snapshot,
+                                                const char *path,
+                                                char **ret_message);
 
 /* Store the cluster id that a joining node learns. Ordered with the writes; no callback follows. */
 void store_set_cluster_id(struct store *s, uint64_t cluster_id);
@@ -145,9 +145,9 @@ void store_snapshot_commit(struct store *s,
 
 /* Get the current snapshot's metadata and path, valid until the next commit's `done` callback.
  * Return: false if there is no snapshot. */
-bool store_snapshot(const struct store *s,
-                    struct replica_snapshot_info *ret_snapshot,
-                    const char **ret_path);
+[[nodiscard]] bool store_snapshot(const struct store *s,
+                                  struct replica_snapshot_info *ret_snapshot,
+                                  const char **ret_path);
 
 struct store_stats {
     uint64_t transactions, writes, bytes;

@@ -102,7 +102,7 @@ int files_remove_database(const char *path, char **ret_message)
     return 0;
 }
 
-static int write_zeros(int fd, size_t size)
+[[nodiscard]] static int write_zeros(int fd, size_t size)
 {
     static const uint8_t zeros[64 * 1024];
     for (size_t done = 0; done < size;) {

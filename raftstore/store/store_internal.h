@@ -159,12 +159,13 @@ void store_job_post(struct store *s, struct store_job job);
 
 /* Create the next log file and list it in meta.db. Called by the maintenance thread, and when the
  * store is opened. */
-int maintenance_prepare(struct store *s, struct log_file **ret_file, char **ret_message);
+[[nodiscard]] int
+maintenance_prepare(struct store *s, struct log_file **ret_file, char **ret_message);
 /* Checkpoint log file `f`, mark it as sealed (complete, without a WAL) in meta.db, and close it. */
-int maintenance_seal(struct store *s, struct log_file *f, char **ret_message);
+[[nodiscard]] int maintenance_seal(struct store *s, struct log_file *f, char **ret_message);
 
 /* Load and verify the locked directory, remove leftovers and start a new log file, before the
  * threads run. Fills s->meta, s->loaded and s->current. */
-int store_load(struct store *s, char **ret_message);
+[[nodiscard]] int store_load(struct store *s, char **ret_message);
 
 #endif

@@ -137,7 +137,7 @@ static int prepare_statements(struct log_file *f, char **ret_message)
 
 /* Commit the file's first transaction: a header with first_index 0, which marks the file as unused.
  */
-static int write_initial_head(struct log_file *f, char **ret_message)
+[[nodiscard]] static int write_initial_head(struct log_file *f, char **ret_message)
 {
     f->head_dirty = true;
     int error = log_begin(f, ret_message);
@@ -204,7 +204,7 @@ int log_cut(struct log_file *f, uint64_t from, char **ret_message)
     return error;
 }
 
-static int write_head(struct log_file *f, char **ret_message)
+[[nodiscard]] static int write_head(struct log_file *f, char **ret_message)
 {
     const struct log_head *h = &f->head;
     const uint64_t values[] = {h->seq,  h->incarnation, h->first_index,

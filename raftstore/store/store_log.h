@@ -52,54 +52,54 @@ struct log_file {
  * leftover. Blocks for tens of milliseconds.
  *
  * @spare: path of an old WAL to reuse, or NULL. */
-int log_prepare(const char *directory,
-                uint64_t seq,
-                uint64_t incarnation,
-                size_t wal_bytes,
-                const char *spare,
-                struct log_file **ret_file,
-                char **ret_message);
+[[nodiscard]] int log_prepare(const char *directory,
+                              uint64_t seq,
+                              uint64_t incarnation,
+                              size_t wal_bytes,
+                              const char *spare,
+                              struct log_file **ret_file,
+                              char **ret_message);
 
 /* A transaction is log_begin(), any calls of log_insert() and log_cut(), then log_commit(), which
  * is durable on return. After a failure, only log_close() may be called. */
-int log_begin(struct log_file *f, char **ret_message);
-int log_insert(struct log_file *f, const struct replica_entry *e, char **ret_message);
+[[nodiscard]] int log_begin(struct log_file *f, char **ret_message);
+[[nodiscard]] int log_insert(struct log_file *f, const struct replica_entry *e, char **ret_message);
 /* Delete this file's entries from index `from` on. */
-int log_cut(struct log_file *f, uint64_t from, char **ret_message);
-int log_commit(struct log_file *f, char **ret_message);
+[[nodiscard]] int log_cut(struct log_file *f, uint64_t from, char **ret_message);
+[[nodiscard]] int log_commit(struct log_file *f, char **ret_message);
 
 /* Return an upper bound on the WAL frames for one entry. Each transaction adds LOG_FRAMES_BASE. */
 unsigned log_frames_of(size_t data_bytes);
 #define LOG_FRAMES_BASE 8u
 
 /* Durably checkpoint the whole WAL into the database. The WAL file remains. */
-int log_checkpoint(struct log_file *f, char **ret_message);
+[[nodiscard]] int log_checkpoint(struct log_file *f, char **ret_message);
 
 /* Close without a checkpoint; NULL is accepted. */
 void log_close(struct log_file *f);
 
 /* Open a log file that an earlier run left with a WAL: check the WAL with wal_audit(), let SQLite
  * recover it, and compare the results. */
-int log_recover(const char *directory,
-                uint64_t seq,
-                uint64_t incarnation,
-                uint64_t wal_bytes,
-                struct log_file **ret_file,
-                char **ret_message);
+[[nodiscard]] int log_recover(const char *directory,
+                              uint64_t seq,
+                              uint64_t incarnation,
+                              uint64_t wal_bytes,
+                              struct log_file **ret_file,
+                              char **ret_message);
 
 /* Open a sealed log file (fully checkpointed, without a WAL) read-only. */
-int log_open_sealed(const char *directory,
-                    uint64_t seq,
-                    uint64_t incarnation,
-                    struct log_file **ret_file,
-                    char **ret_message);
+[[nodiscard]] int log_open_sealed(const char *directory,
+                                  uint64_t seq,
+                                  uint64_t incarnation,
+                                  struct log_file **ret_file,
+                                  char **ret_message);
 
 /* Read all entries, verifying checksums and contiguity from head.first_index. Sets f->last_index.
  *
  * @row: called for each entry; the data is valid only during the call. */
-int log_read(struct log_file *f,
-             void (*row)(void *arg, const struct replica_entry *e),
-             void *arg,
-             char **ret_message);
+[[nodiscard]] int log_read(struct log_file *f,
+                           void (*row)(void *arg, const struct replica_entry *e),
+                           void *arg,
+                           char **ret_message);
 
 #endif

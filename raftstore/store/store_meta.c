@@ -100,13 +100,13 @@ static uint32_t meta_sum(const struct meta *m)
 }
 
 /* Insert one row of numbers; `blob`, if not NULL, is the last column. */
-static int insert(sqlite3 *db,
-                  const char *path,
-                  const char *sql,
-                  const uint64_t *values,
-                  int n,
-                  const struct bytes *blob,
-                  char **ret_message)
+[[nodiscard]] static int insert(sqlite3 *db,
+                                const char *path,
+                                const char *sql,
+                                const uint64_t *values,
+                                int n,
+                                const struct bytes *blob,
+                                char **ret_message)
 {
     SQL_STMT *stmt = NULL;
     int error = sql_prepare(db, path, sql, &stmt, ret_message);
@@ -119,7 +119,8 @@ static int insert(sqlite3 *db,
     return sql_run(stmt, path, "cannot write", ret_message);
 }
 
-static int insert_all(sqlite3 *db, const char *path, const struct meta *m, char **ret_message)
+[[nodiscard]] static int
+insert_all(sqlite3 *db, const char *path, const struct meta *m, char **ret_message)
 {
     const uint64_t identity[] = {m->incarnation, m->cluster_id,     m->node_id,
                                  m->base_term,   m->base_voted_for, m->next_seq};

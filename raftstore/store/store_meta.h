@@ -60,15 +60,13 @@ struct meta_db {
 };
 
 /* Atomically create DIRECTORY/meta.db with the contents of `m`. */
-int meta_create(const char *directory, const struct meta *m, char **ret_message);
+[[nodiscard]] int meta_create(const char *directory, const struct meta *m, char **ret_message);
 
 /* Open and verify meta.db. Return: 0; -EBADMSG if corrupt; -ENOTSUP for a newer format; another
  * negative errno. */
-int meta_open(const char *directory,
-              struct meta_db *ret_db,
-              struct meta *ret_meta,
-              char **ret_message);
-int meta_save(struct meta_db *db, const struct meta *m, char **ret_message);
+[[nodiscard]] int
+meta_open(const char *directory, struct meta_db *ret_db, struct meta *ret_meta, char **ret_message);
+[[nodiscard]] int meta_save(struct meta_db *db, const struct meta *m, char **ret_message);
 void meta_close(struct meta_db *db);
 
 #endif

@@ -30,20 +30,21 @@ void sql_configure(void);
 
 /* Open a database with SQLITE_OPEN_* flags. SQLite's mutex is disabled, so the caller must
  * serialize use of the connection. */
-int sql_open(const char *path, int flags, sqlite3 **ret_db, char **ret_message);
+[[nodiscard]] int sql_open(const char *path, int flags, sqlite3 **ret_db, char **ret_message);
 
 /* Open an immutable database read-only, without locking and ignoring any WAL. */
-int sql_open_immutable(const char *path, sqlite3 **ret_db, char **ret_message);
+[[nodiscard]] int sql_open_immutable(const char *path, sqlite3 **ret_db, char **ret_message);
 
-int sql_exec(sqlite3 *db, const char *path, const char *sql, char **ret_message);
-int sql_prepare(
+[[nodiscard]] int sql_exec(sqlite3 *db, const char *path, const char *sql, char **ret_message);
+[[nodiscard]] int sql_prepare(
     sqlite3 *db, const char *path, const char *sql, sqlite3_stmt **ret_stmt, char **ret_message);
 
 /* Run a statement that returns no rows (rows are skipped), and reset it. */
-int sql_run(sqlite3_stmt *stmt, const char *path, const char *what, char **ret_message);
+[[nodiscard]] int
+sql_run(sqlite3_stmt *stmt, const char *path, const char *what, char **ret_message);
 
 /* Run a query and store the first column of its first row in *ret_value. */
-int sql_query_int(
+[[nodiscard]] int sql_query_int(
     sqlite3 *db, const char *path, const char *sql, int64_t *ret_value, char **ret_message);
 
 /* Bind and read unsigned 64-bit values (kept as signed, two's complement) and bytes. */

@@ -34,6 +34,6 @@ struct wal_audit {
 
 /* Read and check a WAL file.
  * Return: 0; -EBADMSG if it is corrupt, missing or has no valid header; another negative errno. */
-int wal_audit(const char *path, struct wal_audit *ret_audit, char **ret_message);
+[[nodiscard]] int wal_audit(const char *path, struct wal_audit *ret_audit, char **ret_message);
 
 #endif

@@ -82,7 +82,8 @@ static int do_truncate(struct store *s, uint64_t from, char **ret_message)
     return log_cut(f, from, ret_message);
 }
 
-static int do_write(struct store *s, const struct store_item *item, char **ret_message)
+[[nodiscard]] static int
+do_write(struct store *s, const struct store_item *item, char **ret_message)
 {
     struct log_file *f = s->current;
     int error = 0;
@@ -138,7 +139,7 @@ static bool is_empty(const struct store_item *item)
 
 /* Commit as many writes from the front of the list as fit in one transaction.
  * Return: false if the store failed. */
-static bool commit_some(struct store *s, struct store_items *items)
+[[nodiscard]] static bool commit_some(struct store *s, struct store_items *items)
 {
     struct store_item *first = STAILQ_FIRST(items);
     if (!make_room(s, first->frames))
@@ -187,7 +188,7 @@ static bool commit_some(struct store *s, struct store_items *items)
 /* Replace the log with a received snapshot. Switch to a new file, then wait while the maintenance
  * thread commits the snapshot, file list and term in one meta.db transaction. Before that commit
  * the old log is valid and the new file is unused; after it the old files are unreferenced. */
-static bool install(struct store *s, struct snapshot_request *r)
+[[nodiscard]] static bool install(struct store *s, struct snapshot_request *r)
 {
     struct log_file *old = NULL;
     bool switched = s->current->head.first_index != 0;

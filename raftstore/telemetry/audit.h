@@ -39,11 +39,11 @@ struct audit_position {
  * @queue_bytes_max: 0 = AUDIT_QUEUE_BYTES_MAX.
  * @ret_last: the last position in the file; its index is 0 if there is none.
  * Return: 0, or a negative errno with an error message in *ret_message, which the caller frees. */
-int audit_open(const char *file,
-               size_t queue_bytes_max,
-               struct audit **ret,
-               struct audit_position *ret_last,
-               char **ret_message);
+[[nodiscard]] int audit_open(const char *file,
+                             size_t queue_bytes_max,
+                             struct audit **ret,
+                             struct audit_position *ret_last,
+                             char **ret_message);
 
 /* Reopen the audit file before the next write, for log rotation. On failure, the error is logged
  * and the old file stays in use. */

@@ -16,7 +16,7 @@
 enum { MESSAGE_VARINT, MESSAGE_FIXED64, MESSAGE_SIZED };
 
 /* Append a packed message.  Return: false, with `out` unchanged, if protobuf-c must pack it. */
-bool message_write(struct buf *out, const ProtobufCMessage *message);
+[[nodiscard]] bool message_write(struct buf *out, const ProtobufCMessage *message);
 
 /* Unpack a message into an arena.  Return: NULL if protobuf-c must parse and validate it instead.
  */

@@ -131,18 +131,19 @@ void peers_try_write(struct peers *p);
  * @path: opened before the call returns.
  * Return: 0; -EBUSY a transfer to that peer is in progress; -ENOENT unknown peer; another negative
  * errno. */
-int peers_send_snapshot(struct peers *p,
-                        uint64_t to,
-                        uint64_t term,
-                        const struct replica_snapshot_info *image,
-                        const char *path);
+[[nodiscard]] int peers_send_snapshot(struct peers *p,
+                                      uint64_t to,
+                                      uint64_t term,
+                                      const struct replica_snapshot_info *image,
+                                      const char *path);
 
 /* Return the established outgoing connection to node `id`, or NULL. */
 const struct stream *peers_stream(const struct peers *p, uint64_t id);
 
 /* Take over the running stream of a client, and forward it to node `id`, starting with the frame
  * `hello`.  Return: false, without any effect, if that is not possible now. */
-bool peers_forward(struct peers *p, uint64_t id, struct stream *client, struct bytes hello);
+[[nodiscard]] bool
+peers_forward(struct peers *p, uint64_t id, struct stream *client, struct bytes hello);
 
 /* Return 1 + the age of the last message of node `id`, or 0 if peers_forward() would fail. */
 uint64_t peers_forward_heard_ms(const struct peers *p, uint64_t id);

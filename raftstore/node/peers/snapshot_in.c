@@ -56,7 +56,7 @@ static void in_free(struct snapshot_in *i, bool keep_file)
     peers_unref(p);
 }
 
-static int write_all(int fd, const uint8_t *data, size_t size, uint64_t offset)
+[[nodiscard]] static int write_all(int fd, const uint8_t *data, size_t size, uint64_t offset)
 {
     while (size > 0) {
         ssize_t n = pwrite(fd, data, size, (off_t)offset);

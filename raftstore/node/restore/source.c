@@ -188,7 +188,7 @@ int restore_source_peek(uv_loop_t *loop,
         free(ignored);
         ignored = NULL;
     }
-    (void)files_visit(copy, remove_file, copy, &ignored);
+    (void)files_visit(copy, remove_file, copy, &ignored); /* A leftover only wastes space. */
     (void)rmdir(copy);
     free(ignored);
     return rv;

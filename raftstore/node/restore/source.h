@@ -15,10 +15,10 @@ struct restore_source {
 };
 
 /* Read a snapshot file, or a data directory that no process has open. */
-int restore_source_read(uv_loop_t *loop,
-                        const char *path,
-                        struct restore_source *ret,
-                        char **ret_message);
+[[nodiscard]] int restore_source_read(uv_loop_t *loop,
+                                      const char *path,
+                                      struct restore_source *ret,
+                                      char **ret_message);
 
 /* Like restore_source_read(), but read a temporary copy of a directory, because opening a store
  * writes to it.  @scratch: the directory for that copy. */
@@ -31,10 +31,10 @@ int restore_source_peek(uv_loop_t *loop,
 void restore_source_deinit(struct restore_source *r);
 
 /* Call store_open() for a store that gets no asynchronous writes. */
-int restore_open_store(uv_loop_t *loop,
-                       const char *directory,
-                       struct store **ret_store,
-                       const struct store_loaded **ret_loaded,
-                       char **ret_message);
+[[nodiscard]] int restore_open_store(uv_loop_t *loop,
+                                     const char *directory,
+                                     struct store **ret_store,
+                                     const struct store_loaded **ret_loaded,
+                                     char **ret_message);
 
 #endif
