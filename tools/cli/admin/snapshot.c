@@ -19,7 +19,7 @@ struct saving {
     bool whole;
 };
 
-static int write_all(int fd, const uint8_t *data, size_t size)
+[[nodiscard]] static int write_all(int fd, const uint8_t *data, size_t size)
 {
     while (size > 0) {
         ssize_t n = write(fd, data, size);

@@ -34,6 +34,7 @@ bool cli_wait_retries_call(const char *path);
  * The cluster measures a wait from when it queues the request, which an outage can delay, and it
  * cannot end a wait during an outage.  After the deadline, this function therefore calls `cancel`
  * and allows --timeout for the response: LOCK_CANCELED, or a grant that came first. */
-bool cli_wait_run(struct cli *cli, const bool *done, void (*cancel)(void *arg), void *arg);
+[[nodiscard]] bool
+cli_wait_run(struct cli *cli, const bool *done, void (*cancel)(void *arg), void *arg);
 
 #endif

@@ -53,7 +53,7 @@ void run_keep_locks(void *arg)
     if (run_uses_leases(r) && now_ns >= r->stand_in_boot_ns) {
         r->stand_in_boot_ns = now_ns + r->cli->session_ttl_ms * NS_PER_MS / 5;
         for (unsigned i = 0; i < r->grant.n; i++)
-            (void)run_renew_lease(r, i, NULL, NULL);
+            (void)run_renew_lease(r, i, NULL, NULL); /* The next round retries, within the TTL. */
     }
     (void)uv_run(&r->cli->loop, UV_RUN_NOWAIT);
 }

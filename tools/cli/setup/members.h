@@ -26,14 +26,16 @@ int members_get(struct cli *cli, struct members *ret_members);
 
 /* members_add(), members_promote() and members_transfer_leader() request a change and wait for it.
  * They return an exit code and print any error. */
-int members_add(struct cli *cli, const struct member *m); /* Adds the node as a standby. */
-int members_promote(struct cli *cli, uint64_t id);
-int members_transfer_leader(struct cli *cli,
-                            uint64_t id); /* With `id` 0, the leader chooses its successor. */
+[[nodiscard]] int members_add(struct cli *cli,
+                              const struct member *m); /* Adds the node as a standby. */
+[[nodiscard]] int members_promote(struct cli *cli, uint64_t id);
+[[nodiscard]] int
+members_transfer_leader(struct cli *cli,
+                        uint64_t id); /* With `id` 0, the leader chooses its successor. */
 
 /* Remove a node without retiring its host.  If it is the leader, transfer leadership first.
  * Return: an exit code; errors are printed. */
-int members_remove(struct cli *cli, uint64_t id);
+[[nodiscard]] int members_remove(struct cli *cli, uint64_t id);
 
 /* Wait until the leader has heard from node `id`.  Return: an exit code; errors are printed. */
 int members_wait(struct cli *cli, uint64_t id);

@@ -17,7 +17,7 @@
 /* Write gateway.conf for a gateway that serves only this host.
  *
  * @clients: comma-separated client addresses of the nodes. */
-int host_write_gateway(const char *clients);
+[[nodiscard]] int host_write_gateway(const char *clients);
 
 /* Return true if the administrator has turned authentication off in gateway.conf. */
 bool host_gateway_has_no_auth(void);

@@ -41,7 +41,7 @@ static char *read_file(const char *path, const char *missing)
 }
 
 /* Replace a file, or create one that only root and the gateway can read. */
-static int write_file(const char *path, const char *text)
+[[nodiscard]] static int write_file(const char *path, const char *text)
 {
     const struct passwd *user = getpwnam(HOST_GATEWAY_USER);
     bool is_new = access(path, F_OK) < 0;

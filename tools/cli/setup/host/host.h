@@ -26,13 +26,13 @@ int host_need_root(const char *what);
 /* Create a file atomically, unless it already exists with the same contents.
  *
  * Return: EXIT_REFUSED if it exists with other contents; EXIT_CANT_WRITE if the write fails. */
-int host_write_file(const char *path, const char *text, size_t size, mode_t mode);
+[[nodiscard]] int host_write_file(const char *path, const char *text, size_t size, mode_t mode);
 
 /* Write a configuration file.  An existing file is kept, and gets the options that it lacks. */
-int host_complete_config(const char *path, const char *text);
+[[nodiscard]] int host_complete_config(const char *path, const char *text);
 
 /* Create a directory and any missing parents. */
-int host_make_dir(const char *path, mode_t mode);
+[[nodiscard]] int host_make_dir(const char *path, mode_t mode);
 
 /* Create a certificate signing request for DIR/tls.key, creating the directory and key if needed.
  *
@@ -41,7 +41,7 @@ int host_make_csr(const char *dir, struct buf *ret_request);
 
 /* Write a certificate and its CA certificate (both PEM) to `dir`, and restrict access: the node's
  * directory to root and the node's group, the gateway's to root and its group, any other to root. */
-int host_write_tls(const char *dir, struct bytes crt, struct bytes authority);
+[[nodiscard]] int host_write_tls(const char *dir, struct bytes crt, struct bytes authority);
 
 bool host_has_systemd(void);
 
@@ -88,7 +88,7 @@ int host_print_result(void);
 /* The hardware addresses of the host's network interfaces at the join, one on each line. */
 #define HOST_INTERFACES_FILE "interfaces"
 
-int host_identity_record(const char *dir);
+[[nodiscard]] int host_identity_record(const char *dir);
 
 /* Return false unless `dir` has a certificate from a CA that Holdfast created. */
 bool host_identity_read(const char *dir, struct identity *ret);
@@ -144,13 +144,14 @@ int host_addresses(
  * @members: NULL-terminated list of ID=RAFT,CLIENT, including this node.
  * @has_policy: use the policy in HOST_POLICY.
  * @standby: never promote the node automatically. */
-int host_write_node(uint64_t id, const char *const *members, bool has_policy, bool standby);
+[[nodiscard]] int
+host_write_node(uint64_t id, const char *const *members, bool has_policy, bool standby);
 
 #define HOST_MEMBERS_MAX LOCK_MEMBERS_MAX /* Maximum number of --member options of a node. */
 
 /* Replace the id and the membership options in node.conf, even in a hand-written file.  Other lines
  * are kept. */
-int host_set_members(uint64_t id, const char *const *members, bool standby);
+[[nodiscard]] int host_set_members(uint64_t id, const char *const *members, bool standby);
 
 /* Return true if HOST_NODE_OPTIONS, which overrides node.conf, sets `option` (such as
  * "--policy"). */
@@ -162,7 +163,7 @@ bool host_has_standard_setup(const struct host_node *node);
 int host_need_standard_setup(const struct host_node *node);
 
 /* Create the node's data directory, owned by the node's user. */
-int host_make_data(void);
+[[nodiscard]] int host_make_data(void);
 
 /* Enable and start the node's service.  Without systemd, fail unless the node is already running.
  */
@@ -170,7 +171,7 @@ int host_start_node(const struct host_node *node);
 
 /* Disable and stop the node's service.  Without systemd, terminate the node's process, and fail if
  * a supervisor restarts it. */
-int host_stop_node(const struct host_node *node);
+[[nodiscard]] int host_stop_node(const struct host_node *node);
 
 /* Run a program as the node's user and wait for it.
  *
@@ -180,7 +181,7 @@ int host_run_as_node(const char *const *argv);
 /* Bootstrap a single-node cluster: start the node, wait until it is ready, and stop it.
  *
  * @member: ID=RAFT,CLIENT. */
-int host_bootstrap(uint64_t id, const char *member);
+[[nodiscard]] int host_bootstrap(uint64_t id, const char *member);
 
 /* ---- host_data.c ----------------------------------------------------------------------------- */
 
@@ -190,23 +191,24 @@ int host_data_need_writable(void);
 /* Move a stopped node's data to a subdirectory, so that the node starts empty.
  *
  * @ret_aside: receives the path of the subdirectory, which the caller frees. */
-int host_data_move_aside(char **ret_aside);
+[[nodiscard]] int host_data_move_aside(char **ret_aside);
 
 /* The three steps of `cluster take-over`, called in order with the node stopped.  host_data_make()
  * creates the new cluster's data from the current data, which includes waiting for old locks to
  * expire.  host_data_swap() moves it into place, and host_data_remove_old() deletes the old data.
  *
  * @wait: value for --restore-wait; NULL = wait as long as leases last. */
-int host_data_make(const struct host_node *node, const char *wait);
-int host_data_swap(void);
+[[nodiscard]] int host_data_make(const struct host_node *node, const char *wait);
+[[nodiscard]] int host_data_swap(void);
 int host_data_remove_old(void);
 
 /* The corresponding steps of `backup restore`, which reads a snapshot and moves the old data aside. */
-int host_data_restore(const struct host_node *node, const char *snapshot, const char *wait);
-int host_data_swap_keeping_old(void);
+[[nodiscard]] int
+host_data_restore(const struct host_node *node, const char *snapshot, const char *wait);
+[[nodiscard]] int host_data_swap_keeping_old(void);
 
 /* Abort `cluster take-over` by removing the data that was created for the new cluster. */
-int host_data_abort(void);
+[[nodiscard]] int host_data_abort(void);
 
 /* Detect an interrupted `cluster take-over`.  host_data_swap_begun() returns true once the new data
  * is complete, and host_data_swap_done() once it is also in place. */
@@ -236,7 +238,7 @@ bool host_is_mounted(void);
 /* Unmount /locks and stop its service.  Fail without a change if the mount holds locks or is busy.
  *
  * @purpose: completes "cannot ..." in the error message. */
-int host_unmount_idle(const char *purpose);
+[[nodiscard]] int host_unmount_idle(const char *purpose);
 int host_unmount_dir(const char *dir, const char *purpose); /* Any mount, without its service. */
 
 /* Return true if the mount's configuration exists and has not been edited by hand. */
@@ -264,9 +266,9 @@ void host_mount_set_nodes(const char *source);
 /* ---- local_mount.c --------------------------------------------------------------------------- */
 
 /* Fail if /locks is a local mount (source `local`) that local_mount_retire() cannot remove. */
-int local_mount_need_idle(void);
+[[nodiscard]] int local_mount_need_idle(void);
 
 /* Unmount a local mount from /locks, and disable its line in /etc/fstab. */
-int local_mount_retire(void);
+[[nodiscard]] int local_mount_retire(void);
 
 #endif

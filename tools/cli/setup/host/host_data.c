@@ -35,7 +35,7 @@ static int fail(const char *path)
     return cli_fail(EXIT_CANT_WRITE, "%s: %s", path, strerror(errno));
 }
 
-static int sync_data(void)
+[[nodiscard]] static int sync_data(void)
 {
     int fd = open(HOST_NODE_DATA, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int code = fd < 0 || fsync(fd) < 0 ? fail(HOST_NODE_DATA) : EXIT_DONE;
@@ -45,7 +45,7 @@ static int sync_data(void)
 }
 
 /* Move all files, but not subdirectories, from `from` to `to`.  Idempotent. */
-static int move_files(const char *from, const char *to)
+[[nodiscard]] static int move_files(const char *from, const char *to)
 {
     const struct dirent *entry;
     DIR *list = opendir(from);

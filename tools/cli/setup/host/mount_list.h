@@ -39,7 +39,7 @@ bool mount_unit_control(const struct listed_mount *m, const char *verb);
  *
  * @purpose: completes "cannot ..." in the error message.
  * @ret: set also after a failure. */
-int other_mounts_stop(const char *purpose, struct mount_list *ret);
+[[nodiscard]] int other_mounts_stop(const char *purpose, struct mount_list *ret);
 
 /* Start the services among them again if they were mounted, or disable them.  Both free the list. */
 void other_mounts_restart(struct mount_list *list);

@@ -426,7 +426,7 @@ static int write_shared(const json_t *response, const char *name, const char *pa
     return text != NULL ? host_write_file(path, text, strlen(text), 0644) : EXIT_DONE;
 }
 
-static int write_node_files(const json_t *response, const struct buf *authority)
+[[nodiscard]] static int write_node_files(const json_t *response, const struct buf *authority)
 {
     RETURN_IF_FAILED(write_certificate(response, "node", HOST_NODE_TLS, authority));
     RETURN_IF_FAILED(share_key(HOST_NODE_TLS, HOST_MOUNT_TLS));
@@ -439,11 +439,11 @@ static int write_node_files(const json_t *response, const struct buf *authority)
 }
 
 /* Write the node's certificates, shared files, data directory and node.conf. */
-static int write_node(const json_t *response,
-                      const struct buf *authority,
-                      const char *raft,
-                      const char *client,
-                      bool standby)
+[[nodiscard]] static int write_node(const json_t *response,
+                                    const struct buf *authority,
+                                    const char *raft,
+                                    const char *client,
+                                    bool standby)
 {
     json_int_t id = json_integer_value(json_object_get(response, "id"));
     if (id <= 0)

@@ -91,7 +91,7 @@ static bool scan_data(bool removes)
 }
 
 /* Return: 0 or a negative errno.  The caller always calls forget(). */
-static int save(const char *path, struct saved_path *ret)
+[[nodiscard]] static int save(const char *path, struct saved_path *ret)
 {
     *ret = (struct saved_path){.exists = exists(path)};
     if (stat(path, &ret->st) < 0 || !S_ISREG(ret->st.st_mode))
@@ -106,7 +106,7 @@ static void forget(struct saved_path *s)
     buf_deinit(&s->data);
 }
 
-static int restore(const char *path, const struct saved_path *old)
+[[nodiscard]] static int restore(const char *path, const struct saved_path *old)
 {
     const struct durable_file_owner owner = {old->st.st_uid, old->st.st_gid};
     struct bytes data = buf_bytes(&old->data);

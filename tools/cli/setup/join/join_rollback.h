@@ -32,7 +32,7 @@
  * now on, the first termination signal only sets cli->interrupted.
  *
  * Return: EXIT_DONE, or another exit code after printing an error. */
-int join_begin(struct cli *cli);
+[[nodiscard]] int join_begin(struct cli *cli);
 
 /* Exclude DIR/tls.key from the rollback.  Once the cluster has recorded a key, a retry needs it to
  * get the same name and node ID, and to use the join token only once. */

@@ -281,7 +281,8 @@ static bool pack(const struct backup *b, int fd)
 }
 
 /* The archive replaces `file` only after it has passed the check. */
-static int write_archive(const struct cli *cli, const struct backup *b, const char *file)
+[[nodiscard]] static int
+write_archive(const struct cli *cli, const struct backup *b, const char *file)
 {
     struct backup copy = {0};
     char *temporary = xasprintf("%s.part-XXXXXX", file);

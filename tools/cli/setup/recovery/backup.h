@@ -23,7 +23,7 @@ struct backup {
 /* Unpack and verify a backup or a snapshot.  The caller always calls backup_close().
  *
  * Return: EXIT_DONE, or another exit code after printing an error. */
-int backup_open(const char *file, struct backup *ret);
+[[nodiscard]] int backup_open(const char *file, struct backup *ret);
 void backup_close(struct backup *b);
 
 /* Give root the unpacked files whose user or group does not exist on this host, and print how to

@@ -161,7 +161,7 @@ static int confirm(const struct backup_restore *r)
 /* ---- Restore --------------------------------------------------------------------------------- */
 
 /* Copy an unpacked file or directory into place.  Replaced files are kept as NAME.~N~. */
-static int install(const char *from, const char *to)
+[[nodiscard]] static int install(const char *from, const char *to)
 {
     /* Unlike -a, these options do not copy the SELinux labels of /tmp. */
     const char *const argv[] = {"cp", "-dpRT", "--backup=numbered", "--", from, to, NULL};
@@ -173,7 +173,7 @@ static int install(const char *from, const char *to)
     return cli_fail(EXIT_CANT_WRITE, "cannot restore %s: fix the error above and retry", to);
 }
 
-static int install_configuration(const struct backup *b)
+[[nodiscard]] static int install_configuration(const struct backup *b)
 {
     /* These files restrict access, so a surviving copy takes precedence. */
     const char *const kept[] = {HOST_NODE_TLS "/" CERTIFICATE_REVOKED_FILE, HOST_NODE_TLS "/ca.crl",
@@ -235,7 +235,7 @@ static int replace_data(struct backup_restore *r)
 {
     int code = prepare_data(r);
     if (code != EXIT_DONE) {
-        (void)host_data_abort();
+        (void)host_data_abort(); /* It prints its error, and a retry removes the leftover. */
         return code;
     }
     RETURN_IF_FAILED(host_data_swap_keeping_old());
@@ -287,7 +287,7 @@ static int check_and_confirm(struct backup_restore *r)
     return confirm(r);
 }
 
-static int restore(struct backup_restore *r)
+[[nodiscard]] static int restore(struct backup_restore *r)
 {
     RETURN_IF_FAILED(check_and_confirm(r));
     RETURN_IF_FAILED(host_make_data());

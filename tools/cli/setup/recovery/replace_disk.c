@@ -240,7 +240,7 @@ static int remove_old_node(struct replacement *r, const struct member *old)
 
 /* ---- Starting the new node ------------------------------------------------------------------- */
 
-static int write_config(struct replacement *r)
+[[nodiscard]] static int write_config(struct replacement *r)
 {
     char *members[HOST_MEMBERS_MAX + 1] = {};
     unsigned n = 0;

@@ -20,26 +20,26 @@ struct successor_plan {
 
 /* Read the plan of an unfinished replacement.  Return: false if there is none. */
 bool successor_read_plan(struct successor_plan *ret);
-int successor_write_plan(const struct successor_plan *plan);
+[[nodiscard]] int successor_write_plan(const struct successor_plan *plan);
 
 /* Choose plan->new_id if necessary, save the plan, and issue and record the successor's
  * certificate.  Then bind the host's other certificates to the new id.  The old node must still be
  * a member.  Idempotent.
  *
  * @addresses: the client addresses of the nodes. */
-int successor_issue(struct successor_plan *plan,
-                    const struct members *members,
-                    const char *addresses,
-                    uint64_t timeout_ms);
+[[nodiscard]] int successor_issue(struct successor_plan *plan,
+                                  const struct members *members,
+                                  const char *addresses,
+                                  uint64_t timeout_ms);
 
 /* Undo successor_issue() for a member that is about to be removed for good.  An abandoned replacement
  * would otherwise leave its host a valid certificate, and hide its administrators. */
 int successor_cancel(const struct cli *cli, uint64_t node_id);
 
 /* Make the successor's certificate that of this host's node. */
-int successor_install(void);
+[[nodiscard]] int successor_install(void);
 
 /* Remove HOST_SUCCESSOR_DIR. */
-int successor_finish(void);
+[[nodiscard]] int successor_finish(void);
 
 #endif

@@ -352,7 +352,7 @@ static int prepare(struct take_over *t)
     code = prepare_data(t);
     if (code == EXIT_DONE)
         return code;
-    (void)host_data_abort();
+    (void)host_data_abort(); /* It prints its error, and a retry removes the leftover. */
     if (host_start_node(&t->node) == EXIT_DONE)
         (void)fprintf(stderr, "holdfast: nothing was changed, and the node runs as before\n");
     return code;
