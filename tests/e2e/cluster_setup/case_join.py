@@ -122,6 +122,11 @@ def invalid_joins_are_refused(typist, for_nodes, for_mounts):
 
     one = typist.ask("cluster invite", "a", "holdfast cluster invite mount --uses 1")["invitations"][0]
     check(one["id"] in typist.type("a", "holdfast cluster invite --list"), "the word is not listed")
+    # A revocation that cannot remove the token's file must not report success.
+    tokens = "/etc/holdfast/ca/invitations"
+    typist.type("a", f"mount --bind -o ro {tokens} {tokens}")
+    typist.refused("a", f"holdfast cluster invite --revoke {one['id']}", 73, one["id"], tokens, "Read-only")
+    typist.type("a", f"umount {tokens}")
     typist.type("a", f"holdfast cluster invite --revoke {one['id']}")
     typist.refused("d", f"holdfast cluster join {one['word']}", 1, "valid")
     typist.refused("web1", "holdfast cluster invite mount", 1, "node")

@@ -264,7 +264,7 @@ TEST(join_token_admits_only_the_intended_hosts)
     check_refused(&d, NULL, "expired");
     struct invitation one = invite(dir, IDENTITY_MOUNT, 1, now_s() + 3600);
     char *sub = admission_invitations(dir);
-    invitation_remove(sub, &one);
+    assert_int_equal(invitation_remove(sub, &one), 0);
     free(sub);
     check_refused(&d, NULL, "valid");
     json_decref(all);

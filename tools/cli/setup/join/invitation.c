@@ -34,7 +34,7 @@ void invitation_set_name(struct invitation *invitation, const uint8_t secret[JOI
 }
 
 /* Write an invitation, and free `hosts`. */
-static int save(const char *dir, const struct invitation *invitation, json_t *hosts)
+[[nodiscard]] static int save(const char *dir, const struct invitation *invitation, json_t *hosts)
 {
     char *path = xasprintf("%s/%s.json", dir, invitation->name);
     json_t *o = json_pack("{s:s, s:I, s:I, s:o, s:s}", "kind", identity_kind_name(invitation->kind),
@@ -104,12 +104,13 @@ int invitation_find(const char *dir,
     return rv;
 }
 
-void invitation_remove(const char *dir, const struct invitation *invitation)
+int invitation_remove(const char *dir, const struct invitation *invitation)
 {
     char *path = xasprintf("%s/%s.json", dir, invitation->name);
-    if (unlink(path) == 0) /* A revoked join token must not return after a power failure. */
-        (void)durable_file_sync_parent(path);
+    /* A revoked join token must not return after a power failure. */
+    int rv = unlink(path) < 0 && errno != ENOENT ? -errno : durable_file_sync_parent(path);
     free(path);
+    return rv;
 }
 
 unsigned invitation_list(const char *dir, int64_t now_s, struct invitation *ret)
@@ -123,7 +124,7 @@ unsigned invitation_list(const char *dir, int64_t now_s, struct invitation *ret)
         struct invitation one;
         int rv = load(found.gl_pathv[i], &one);
         if (rv == 0 && one.ends_s <= now_s - ENDED_S)
-            invitation_remove(dir, &one);
+            (void)invitation_remove(dir, &one); /* An expired token admits no host. */
         else if (rv == 0 && one.ends_s > now_s && n < INVITATIONS_MAX)
             ret[n++] = one;
     }
@@ -131,13 +132,16 @@ unsigned invitation_list(const char *dir, int64_t now_s, struct invitation *ret)
     return n;
 }
 
-void invitation_remove_all(const char *dir, int64_t now_s)
+int invitation_remove_all(const char *dir, int64_t now_s)
 {
     struct invitation all[INVITATIONS_MAX];
-    int fd = invitation_lock(dir);
+    int fd = invitation_lock(dir), rv = 0;
     if (fd < 0)
-        return;
-    for (unsigned i = 0, n = invitation_list(dir, now_s, all); i < n; i++)
-        invitation_remove(dir, &all[i]);
+        return fd;
+    for (unsigned i = 0, n = invitation_list(dir, now_s, all); i < n; i++) {
+        int error = invitation_remove(dir, &all[i]);
+        rv = rv < 0 ? rv : error;
+    }
     (void)close(fd);
+    return rv;
 }

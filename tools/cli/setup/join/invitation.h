@@ -30,19 +30,17 @@ struct invitation {
  *
  * @dir: created if it is missing.
  * Return: a descriptor to close for unlocking, or a negative errno. */
-int invitation_lock(const char *dir);
+[[nodiscard]] int invitation_lock(const char *dir);
 
 /* Write a new invitation atomically.  Return: 0 or a negative errno. */
-int invitation_save(const char *dir, const struct invitation *invitation);
+[[nodiscard]] int invitation_save(const char *dir, const struct invitation *invitation);
 
 /* Return the hosts that have used an invitation, as [{"name", "key"}], which the caller frees. */
 json_t *invitation_hosts(const char *dir, const struct invitation *invitation);
 
 /* Count one use by the identity KIND/NAME with this key.  Return: 0 or a negative errno. */
-int invitation_use(const char *dir,
-                   struct invitation *invitation,
-                   const char *name,
-                   const char *key);
+[[nodiscard]] int
+invitation_use(const char *dir, struct invitation *invitation, const char *name, const char *key);
 
 /* Set the invitation's name to the digest of `secret`. */
 void invitation_set_name(struct invitation *invitation, const uint8_t secret[JOIN_SECRET_BYTES]);
@@ -53,10 +51,12 @@ int invitation_find(const char *dir,
                     const uint8_t secret[JOIN_SECRET_BYTES],
                     struct invitation *ret);
 
-void invitation_remove(const char *dir, const struct invitation *invitation);
+/* Durably remove an invitation.  Return: 0 or a negative errno. */
+[[nodiscard]] int invitation_remove(const char *dir, const struct invitation *invitation);
 
-/* Remove all unexpired invitations.  This function takes invitation_lock() itself. */
-void invitation_remove_all(const char *dir, int64_t now_s);
+/* Remove all unexpired invitations.  This function takes invitation_lock() itself.
+ * Return: 0, or a negative errno if any may remain. */
+int invitation_remove_all(const char *dir, int64_t now_s);
 
 /* List the unexpired invitations in name order, and delete those that expired over a day ago.
  *

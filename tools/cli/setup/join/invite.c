@@ -107,7 +107,7 @@ static int fill_token(const struct host_node *node, struct join_token *token)
     return EXIT_DONE;
 }
 
-static int save(const struct invitation *invitation)
+[[nodiscard]] static int save(const struct invitation *invitation)
 {
     struct invitation all[INVITATIONS_MAX];
     char *dir = admission_invitations(HOST_CA_DIR);
@@ -219,8 +219,13 @@ static int revoke_one(const char *dir, const struct invitation *all, unsigned n,
     for (unsigned i = 0; i < n; i++) {
         if (strlen(id) != INVITATION_ID_CHARS || strncmp(all[i].name, id, INVITATION_ID_CHARS) != 0)
             continue;
-        invitation_remove(dir, &all[i]);
-        return EXIT_DONE;
+        int rv = invitation_remove(dir, &all[i]);
+        if (rv == 0)
+            return EXIT_DONE;
+        return cli_fail(
+            EXIT_CANT_WRITE,
+            "cannot revoke the join token %s in %s: %s: make that directory writable, and retry",
+            id, dir, strerror(-rv));
     }
     return cli_fail(
         EXIT_REFUSED,
