@@ -1,14 +1,14 @@
 #include "raftstore/options/config_file.h"
 
 #include "raftstore/base/text_file.h"
-#include "raftstore/options/mount_commas.h"
 #include "raftstore/options/suggest.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define BLANK " \t"
+#define BLANK    " \t"
+#define NAME_END ",=#" BLANK
 
 static bool is_blank(char c)
 {
@@ -51,22 +51,50 @@ static char *skip_blanks(char *at)
     }
 }
 
+/* Return whether the comma before `rest` separates two addresses of the option `name`. */
+static bool continues_addresses(struct bytes name, const char *rest)
+{
+    return (bytes_equal(name, bytes_str("source")) || bytes_equal(name, bytes_str("cluster"))) &&
+           rest[strcspn(rest, ":" NAME_END)] == ':';
+}
+
+/* Return whether `text` starts with NAME or NAME=VALUE. Other text after a comma must be an error,
+ * because a mount ignores empty options and x- options: `data /a,` and `data /a,x-b/c` would
+ * silently select the directory /a. */
+static bool starts_with_option(char *text)
+{
+    size_t n = strcspn(text, ":/" NAME_END);
+    if (n == 0 || text[n] == ':' || text[n] == '/')
+        return false;
+    char *after = skip_blanks(text + n);
+    return *after != '=' || strcspn(skip_blanks(after + 1), ",#") > 0;
+}
+
 /* Terminate an unquoted value before a comment or the next option, and before trailing blanks.
  * at[-1] is readable, because a name or '=' precedes it.
- * @ret_next: as for take_option(). */
-static void take_plain(char *at, struct bytes name, char **ret_next)
+ * @ret_next: as for take_option().
+ * Return: NULL, or an error message. */
+static const char *take_plain(char *at, struct bytes name, char **ret_next)
 {
+    const char *wrong = NULL;
     char *end = at;
     for (; *end != '\0' && !(*end == '#' && is_blank(end[-1])); end++) {
-        if (ret_next != NULL && *end == ',' &&
-            (end == at || mount_comma_ends_value(name, skip_blanks(end + 1)))) {
-            *ret_next = end + 1;
-            break;
-        }
+        if (ret_next == NULL || *end != ',')
+            continue;
+        char *rest = skip_blanks(end + 1);
+        if (end > at && continues_addresses(name, rest))
+            continue;
+        if (end == at || starts_with_option(rest))
+            *ret_next = rest;
+        else
+            wrong = "no valid option follows the comma: remove the comma, or quote the value that "
+                    "contains it";
+        break;
     }
     while (end > at && is_blank(end[-1]))
         end--;
     *end = '\0';
+    return wrong;
 }
 
 /* Parse the first option of a line.
@@ -89,7 +117,7 @@ static bool take_option(char *at, struct config_line *ret, char **ret_next)
     if (*at == '"' || *at == '\'') {
         ret->wrong = take_quoted(at, &ret->value, ret_next);
     } else {
-        take_plain(at, bytes_of(ret->name, (size_t)(name_end - ret->name)), ret_next);
+        ret->wrong = take_plain(at, bytes_of(ret->name, (size_t)(name_end - ret->name)), ret_next);
         ret->value = *at != '\0' ? at : NULL;
     }
     if (name_end == ret->name)
@@ -127,15 +155,17 @@ const char *config_file_parse(struct buf *text, bool is_mount, struct config_fil
     ret->lines = xcalloc(n_max, sizeof *ret->lines);
     char *rest = (char *)ret->text.data, *line;
     while ((line = strsep(&rest, "\n")) != NULL) {
+        bool follows_value = false;
         number++;
         while (line != NULL) {
-            struct config_line option = {.number = number};
+            struct config_line option = {.number = number, .follows_value = follows_value};
             char *next = NULL;
             if (!take_option(line, &option, is_mount ? &next : NULL))
                 break;
             if (is_mount)
                 respell_for_mount(&option);
             ret->lines[ret->n_lines++] = option;
+            follows_value = option.value != NULL;
             line = next;
         }
     }

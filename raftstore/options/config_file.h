@@ -10,7 +10,8 @@
  * or to a '#' after white space, which starts a comment. A value in single or double quotes may
  * contain white space and '#'. Double quotes support the escapes \" and \\.
  *
- * In a mount's file, commas also separate options (mount_commas.h). Each is a config_line.
+ * In a mount's file, a comma outside quotes also separates options, and each is a config_line. The
+ * only exception is a comma between the nodes' addresses, as in `source a:7100,b:7100`.
  *
  * The calling program validates the names and values. */
 #ifndef HOLDFAST_OPTIONS_CONFIG_FILE_H
@@ -25,6 +26,8 @@ struct config_line {
     const char *name;  /* Empty only if the line is invalid. */
     const char *value; /* NULL = no value. */
     const char *wrong; /* Static syntax error message; NULL = valid. */
+    /* A value and a comma precede the option, so the user may have meant it as part of that value. */
+    bool follows_value;
 };
 
 struct config_file {

@@ -2,7 +2,6 @@ options_lib = static_library(
   'options',
   files(
     'config_file.c',
-    'mount_commas.c',
     'option_check.c',
     'option_reader.c',
     'option_table.c',

@@ -8,7 +8,6 @@
 #include "fs/config/mount_helper.h"
 #include "fs/config/options_internal.h"
 #include "fs/inode/path.h"
-#include "raftstore/options/mount_commas.h"
 #include "tests/unit/support/test.h"
 
 /* Split a command line at spaces.  Return: the number of arguments. */
@@ -347,18 +346,4 @@ TEST(test_inherited_mount_replaces_removed_options)
     assert_int_equal(options_parse_inherited(n, words, true, false, NULL, &o, &message), 0);
     assert_true(o.keep && o.lost_signal == SIGTERM && o.grace_ms == 5000 && !o.protects_by_default);
     options_deinit(&o);
-}
-
-TEST(test_every_option_can_follow_a_path_in_a_file)
-{
-    struct buf names = BUF_INIT;
-    options_add_names(&names);
-    buf_add(&names, "", 1);
-    for (char *rest = (char *)names.data + 1, *name; (name = strsep(&rest, " ")) != NULL;) {
-        char *option = xasprintf("%s%s", name, options_wants_value(name) == 1 ? "=1" : "");
-        if (!mount_comma_ends_value(bytes_str("tls"), option))
-            fail_msg("add '%s' to raftstore/options/mount_commas.c", name);
-        free(option);
-    }
-    buf_deinit(&names);
 }

@@ -85,19 +85,17 @@ TEST(test_commas_separate_mount_options)
         {"host=web1,files", "1 host=web1\n1 files\n"},
         {"\nlost=TERM,grace=5s\nfiles,persist", "2 lost=TERM\n2 grace=5s\n3 files\n3 persist\n"},
         {"log /a , log-level warn, files # b,keep", "1 log=/a\n1 log_level=warn\n1 files\n"},
-        {",files,,keep,\nhost=a, # b\n,", "1 files\n1 keep\n2 host=a\n"},
+        {",files,,keep,\nhost='a', # b\n,", "1 files\n1 keep\n2 host=a\n"},
         {"cluster a:1,b:1,tls=/t,x-y", "1 source=a:1,b:1\n1 tls=/t\n1 x-y\n"},
         {"host='a,files',log=\"/b #1\" ,ro", "1 host=a,files\n1 log=/b #1\n1 ro\n"},
         {"host=,files", "1 host\n1 files\n"},
-        /* A mistyped option is separated, so that the mount rejects it. */
+        /* The parser does not know the names. The mount rejects those that are not options. */
         {"host=a,fiels\nhost=a,b=c", "1 host=a\n1 fiels\n2 host=a\n2 b=c\n"},
-        {"ttl=1s,b", "1 ttl=1s\n1 b\n"},
+        {"source a:1,b\nx-y=a,b", "1 source=a:1\n1 b\n2 x-y=a\n2 b\n"},
         /* These commas belong to the value. */
-        {"source a:1,files:1,x-b:1,[::1]:1", "1 source=a:1,files:1,x-b:1,[::1]:1\n"},
-        {"data=/a,b,log,files/c,", "1 data=/a,b,log,files/c,\n"},
-        {"otlp http://a/?b=1,c=2", "1 otlp=http://a/?b=1,c=2\n"},
-        {"host web1,eu,west", "1 host=web1,eu,west\n"},
-        {"comment a, keep this\nx-y=a,b", "1 comment=a, keep this\n2 x-y=a,b\n"},
+        {"source a:1,files:1, x-b:1,[::1]:1", "1 source=a:1,files:1, x-b:1,[::1]:1\n"},
+        {"source a:1,unix:/b,http=c:1", "1 source=a:1,unix:/b\n1 http=c:1\n"},
+        {"data '/a,b,log,files/c,'", "1 data=/a,b,log,files/c,\n"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct buf text = BUF_INIT, lines = BUF_INIT;
@@ -108,6 +106,24 @@ TEST(test_commas_separate_mount_options)
         assert_string_equal((const char *)lines.data, cases[i][1]);
         config_file_deinit(&file);
         buf_deinit(&lines);
+    }
+}
+
+/* If the comma ended these values without an error, the mount would use the directory /a. */
+TEST(test_comma_after_a_value_requires_an_option)
+{
+    static const char *const cases[] = {
+        "data /a,",      "data /a, # b",  "data /a,#b",     "data /a,,files",
+        "data /a,x-b/c", "data /a,x-b:c", "data /a,files=", "data /a,files = ,ro",
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct buf text = BUF_INIT;
+        struct config_file file;
+        buf_printf(&text, "%s", cases[i]);
+        assert_null(config_file_parse(&text, /* is_mount= */ true, &file));
+        if (file.lines[0].wrong == NULL || strstr(file.lines[0].wrong, "quote") == NULL)
+            fail_msg("'%s' gives no advice to quote the value", cases[i]);
+        config_file_deinit(&file);
     }
 }
 
