@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define COMMA_ADVICE "; if the preceding comma is part of a value, quote that value"
+
 /* Return the error message (malloc()ed) for a line that options_set() does not recognize. */
 static char *explain_name(const struct config_line *line)
 {
@@ -50,8 +52,8 @@ int options_take_file(struct options *o, const struct config_file *file, char **
     for (unsigned i = 0; i < file->n_lines; i++) {
         char *message = apply_line(o, file, i);
         if (message != NULL)
-            r = options_refuse(ret_message, "%s:%u: %s", file->path, file->lines[i].number,
-                               message);
+            r = options_refuse(ret_message, "%s:%u: %s%s", file->path, file->lines[i].number,
+                               message, file->lines[i].follows_value ? COMMA_ADVICE : "");
         free(message);
     }
     return r;

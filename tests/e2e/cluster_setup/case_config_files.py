@@ -118,9 +118,10 @@ def mount_accepts_commas(t):
     text = "host=web1,files\nlost=TERM,grace=5s\n"
     done = result(text)
     equal((done.returncode, done.stdout), (0, result(text.replace(",", "\n")).stdout), "commas instead of lines")
-    done = result("host=web1,fiels")
-    check(done.returncode == 1 and "commas.conf:2" in done.stderr and "'files'" in done.stderr, done)
-    done = result("host web1,rack7")
+    for text in ("host=web1,fiels", "host web1,rack7", "data /a,log", "data /a,", "data /a,x-b/c"):
+        done = result(text)
+        check(done.returncode == 1 and re.search("commas.conf:2: .*comma.*quote", done.stderr), done)
+    done = result('host "web1,rack7"')
     check(done.returncode == 0 and "host web1,rack7" in done.stdout, done)
 
 
