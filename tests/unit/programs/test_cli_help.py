@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Tests the help of `holdfast`, its "did you mean" suggestions, and completion in real shells.
+"""Tests the help of `holdfast`, its errors for unknown names, and completion in real shells.
 
     test_cli_help.py PROGRAM [OtherShells]
 
@@ -60,11 +60,6 @@ class Help(unittest.TestCase):
     def test_version_is_also_a_command(self):
         self.assertEqual(run("version").stdout, run("--version").stdout)
 
-    def test_commands_of_other_tools_lead_to_the_right_command(self):
-        for typed, meant in (("leave", "cluster leave"), ("node list", "member list"), ("cluster status", "status"),
-                             ("cert ls", "list"), ("snapshot restore", "backup restore")):
-            self.assertRegex(run(*typed.split()).stderr, f"did you mean '(holdfast )?{meant}'")
-
     def test_mistyped_cert_verb_creates_no_ca(self):
         with tempfile.TemporaryDirectory() as directory:
             for word in ("revok", "revokee", "rveoke", "remove", "renwe", "./revok", "ca", "remote", "dist"):
@@ -73,13 +68,12 @@ class Help(unittest.TestCase):
                 self.assertEqual(done.returncode, 0 if word in ("./revok", "ca", "remote", "dist") else 2, word)
             self.assertEqual(sorted(os.listdir(directory)), ["ca", "dist", "remote", "revok"])
 
-    def test_did_you_mean(self):
+    def test_unknown_name_is_reported_with_the_help_that_lists_the_valid_ones(self):
         for typed, wanted in {
-            "lock": "'acquire'.*'run'", "unlock": "'release'", "sttus": "'status'", "relase x": "'release'",
-            "promote 4": "'member promote'", "member rm 4": "'remove'", "member lst": "'list'",
-            "cluster delete": "mean 'member remove'[?]",
-            "help unlock": "'release'", "acquire x --tttl 3": "'--ttl'", "status --chekc": "'--check'",
-            "acquire x --token 3": "--token", "nonsense": "'nonsense'",
+            "sttus": "'sttus'.*holdfast --help", "help unlock": "'unlock'.*holdfast --help",
+            "member rm 4": "'rm'.*holdfast member --help", "help member rm": "'rm'.*holdfast member --help",
+            "acquire x --tttl=3": "'--tttl'.*holdfast acquire --help", "--chekc": "'--chekc'.*holdfast --help",
+            "acquire x --t 3": "'--t' .*ambiguous", "acquire x --token 3": "--token",
             "ls -x": "'-x'", "acquire --ttl": "--ttl", "status --check=3": "--check",
         }.items():
             with self.subTest(typed):

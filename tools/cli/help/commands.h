@@ -5,7 +5,7 @@
  *                     the man page
  *     exit_statuses.c the exit statuses of each command
  *     gateway_support.c  what cannot work through a gateway
- *     suggest.c       "did you mean" suggestions
+ *     unknown_name.c  the errors for unknown commands, verbs and options
  *     completion.c    shell completion scripts
  *
  * A new command needs a row in commands.c.  A new option needs a row in option_tables.c, and an
@@ -48,9 +48,6 @@ struct command_row {
     const char *arguments;
     const char *summary; /* A phrase of at most 52 bytes. */
     const char *text; /* Description; "\n" separates paragraphs, and 'quotes' mark literal input. */
-    /* Words that a user might type instead of this command, for "did you mean" suggestions.  Each
-     * is surrounded by spaces; "" if there are none. */
-    const char *instead;
     /* The command's own options, in addition to the common ones. */
     const struct option_row *options;
     uint64_t refused;        /* OPTION_BIT()s of the common options that do not apply. */
@@ -118,38 +115,17 @@ int command_choose_via(struct cli *cli, const struct command_row *row, const boo
 void help_print_all(void);
 void help_print(const struct command_row *row, bool with_verb);
 
-/* ---- suggest.c ------------------------------------------------------------------------------- */
+/* ---- unknown_name.c -------------------------------------------------------------------------- */
 
-#define SUGGESTIONS_MAX 3u
+/* Report an unknown command, or an unknown verb of the command `name`.  Return: EXIT_USAGE. */
+int fail_unknown_command(const char *typed);
+int fail_unknown_verb(const char *name, const char *typed);
 
-/* The candidates that are closest to a mistyped word. */
-struct suggestions {
-    const char *typed;
-    char *list[SUGGESTIONS_MAX]; /* Owned. */
-    unsigned n;
-    unsigned distance; /* Edit distance of the candidates in `list`. */
-};
-
-/* Add a candidate to the suggestions if it is among the closest to the mistyped word.
+/* Report a long option that getopt_long() rejected.  Return: EXIT_USAGE.
  *
- * @known: the word to compare with s->typed.
- * @shown: the text to suggest if it is close enough. */
-void suggest_offer(struct suggestions *s, const char *known, const char *shown);
-/* Suggest `shown` if s->typed is exactly one of `words`, each of which is surrounded by spaces. */
-void suggest_offer_words(struct suggestions *s, const char *words, const char *shown);
-
-/* Return ": did you mean 'acquire' or 'run'?", or "", and clear the list.  The caller frees the
- * text. */
-char *suggest_text(struct suggestions *s);
-
-/* Report an unknown command or verb, with suggestions.  Return: EXIT_USAGE. */
-int suggest_command(const char *typed);
-int suggest_verb(const char *name, const char *typed);
-/* Report an unknown option, with suggestions.  Return: EXIT_USAGE.
- *
- * @row: the command whose options to suggest; NULL = all commands.
+ * @row: the command whose help lists the valid options; NULL = the general help.
  * @typed: the option, including its dashes. */
-int suggest_option(const struct command_row *row, const char *typed);
+int fail_unknown_option(const struct command_row *row, const char *typed);
 
 /* ---- The help and completion subcommands ----------------------------------------------------- */
 

@@ -215,11 +215,11 @@ int cli_help(struct cli *cli, const struct cli_options *options, int n, char **w
     if (n > 2)
         return cli_fail(EXIT_USAGE, "help takes a command, such as 'acquire' or 'member add'");
     if (n > 0 && row == NULL)
-        return suggest_command(words[0]);
+        return fail_unknown_command(words[0]);
     if (n > 1)
         row = command_find(words[0], words[1]);
     if (n > 1 && row == NULL)
-        return suggest_verb(words[0], words[1]);
+        return fail_unknown_verb(words[0], words[1]);
     if (cli->json)
         return print_json(table_json(row, n > 1));
     if (row == NULL)
