@@ -62,11 +62,14 @@ class Help(unittest.TestCase):
 
     def test_mistyped_cert_verb_creates_no_ca(self):
         with tempfile.TemporaryDirectory() as directory:
-            for word in ("revok", "revokee", "rveoke", "remove", "renwe", "./revok", "ca", "remote", "dist"):
-                done = subprocess.run([os.path.abspath(HOLDFAST), "cert", word, "mount/web1"], cwd=directory,
-                                      capture_output=True, timeout=60, check=False)
-                self.assertEqual(done.returncode, 0 if word in ("./revok", "ca", "remote", "dist") else 2, word)
-            self.assertEqual(sorted(os.listdir(directory)), ["ca", "dist", "remote", "revok"])
+            for words, status in (("ls", 2), ("revok mount/web1 --tls admin", 2),
+                                  ("remove mount/web1 --tls admin --force", 2),
+                                  ("./new mount/web1 --tls admin", 0), ("ca mount/web1", 0),
+                                  ("ca mount/web2 --tls admin", 0)):
+                done = subprocess.run([os.path.abspath(HOLDFAST), "cert", *words.split()], cwd=directory,
+                                      capture_output=True, text=True, timeout=60, check=False)
+                self.assertEqual((done.returncode, "cert --help" in done.stderr), (status, status == 2), words)
+            self.assertEqual(sorted(os.listdir(directory)), ["ca", "new"])
 
     def test_unknown_name_is_reported_with_the_help_that_lists_the_valid_ones(self):
         for typed, wanted in {

@@ -4,8 +4,6 @@
 #include "tools/cli/setup/cert/revocations.h"
 #include "tools/cli/setup/setup.h"
 
-#include "raftstore/options/suggest.h"
-
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -58,36 +56,17 @@ int cli_cert_verb(struct cli *cli, const struct cli_options *options, int n, cha
                                        : cert_renew(cli, opt);
 }
 
-/* Refuse to create a CA in a new directory whose name was probably meant as a verb. */
-static int check_mistyped_verb(const char *word, bool has_names)
-{
-    static const char *const verbs[][2] = {{"revoke", " rm remove delete del "},
-                                           {"list", " ls show "},
-                                           {"renew", " refresh "},
-                                           {"rotate", ""}};
-    char *spaced = xasprintf(" %s ", word);
-    const char *meant = NULL;
-    for (unsigned i = 0; meant == NULL && i < sizeof verbs / sizeof verbs[0]; i++) {
-        unsigned distance = 0;
-        /* Directories such as "dist" and "remote" must keep working, and only `revoke` takes names. */
-        bool is_close = suggest_is_close(word, verbs[i][0], &distance) &&
-                        (!has_names || (distance <= 1 && verbs[i][0][0] == 'r'));
-        if (is_close || strstr(verbs[i][1], spaced) != NULL)
-            meant = verbs[i][0];
-    }
-    free(spaced);
-    if (meant == NULL || strchr(word, '/') != NULL || access(word, F_OK) == 0)
-        return EXIT_DONE;
-    return cli_fail(
-        EXIT_USAGE,
-        "cert has no subcommand '%s': did you mean '%s'? (for a new CA directory, write ./%s)",
-        word, meant, word);
-}
-
 int cli_cert_command(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
-    if (n > 0)
-        RETURN_IF_FAILED(check_mistyped_verb(words[0], n > 1));
+    /* The first word is a verb or a CA directory.  `cert revok client/ann --tls DIR` must not create
+     * a CA and succeed, because the user would believe that the certificate is revoked.  Without
+     * --tls, `cert revoke` works only on a node, where check_new_ca() refuses a new CA. */
+    bool is_unknown = n > 0 && strchr(words[0], '/') == NULL && access(words[0], F_OK) < 0;
+    if (is_unknown && (n == 1 || cli->tls_dir != NULL))
+        return cli_fail(EXIT_USAGE,
+                        "cert has no subcommand '%s' (see holdfast cert --help); for a new CA "
+                        "directory, write ./%s and the certificate names",
+                        words[0], words[0]);
     if (n > 1 && !options->admin.force)
         RETURN_IF_FAILED(check_new_ca(words[0]));
     return cli_cert(cli, options, n, words);
