@@ -1,14 +1,14 @@
 #include "raftstore/options/config_file.h"
 
 #include "raftstore/base/text_file.h"
-#include "raftstore/options/suggest.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define BLANK    " \t"
-#define NAME_END ",=#" BLANK
+#define BLANK          " \t"
+#define NAME_BYTES_MAX 32u /* No option has a longer name. */
+#define NAME_END       ",=#" BLANK
 
 static bool is_blank(char c)
 {
@@ -220,15 +220,13 @@ unsigned config_file_repeats(const struct config_file *file, unsigned index)
     return 0;
 }
 
-char *config_unknown_name(const char *name, const char *known)
+char *config_unknown_name(const char *name, const char *program)
 {
-    /* The user may have copied the option with its dashes. */
-    char *meant = suggest_closest(name + strspn(name, "-"), known);
-    char *message = meant != NULL
-                        ? xasprintf("unknown option '%s': did you mean '%s'?", name, meant)
-                        : xstrdup("the line does not begin with the name of an option");
-    free(meant);
-    return message;
+    size_t n = strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_");
+    if (name[n] != '\0' || n > NAME_BYTES_MAX)
+        return xasprintf("expected the name of an option (see %s --help)", program);
+    return xasprintf("unknown option '%s' (see %s --help%s)", name, program,
+                     name[0] == '-' ? ", and omit the leading dashes" : "");
 }
 
 void config_file_deinit(struct config_file *file)

@@ -60,10 +60,10 @@ const char *config_file_value(const struct config_file *file, const char *name);
 /* Return the number of the first earlier line with the same name as lines[index], or 0. */
 unsigned config_file_repeats(const struct config_file *file, unsigned index);
 
-/* Return an allocated error message for an unknown option. The name is quoted only if it resembles
- * a known one, because the user may have passed a file that contains secrets.
- * @known: the valid names, separated by spaces. */
-char *config_unknown_name(const char *name, const char *known);
+/* Return an allocated error message for an unknown option. It shows the name only if that is a short
+ * word of letters, hyphens and underscores, because the user may have passed a file of secrets.
+ * @program: the program whose --help lists the valid names. */
+char *config_unknown_name(const char *name, const char *program);
 
 void config_file_deinit(struct config_file *file); /* Safe on a zeroed struct. */
 

@@ -6,7 +6,6 @@ options_lib = static_library(
     'option_reader.c',
     'option_table.c',
     'option_value.c',
-    'suggest.c',
   ),
   dependencies: base_dep,
 )

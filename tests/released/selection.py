@@ -55,7 +55,7 @@ EXCLUDED = {
         "fs_unmount",
     "the current version opens the same archives":
         "stored",
-    "they expect a guess at the cause of a mistake in a file, such as a stray comma, which 2.0.0 no longer makes":
+    "they expect a guess that 2.0.0 does not make, such as the name that a mistyped option resembles":
         "config_files saved_files",
     "their collector accepts spans only in JSON, and 2.0.0 exports only protobuf":
         "secrets trace",

@@ -125,16 +125,16 @@ def mount_accepts_commas(t):
     check(done.returncode == 0 and "host web1,rack7" in done.stdout, done)
 
 
-def mistyped_option_gets_a_suggestion(t):
+def unknown_option_is_named(t):
     done = subprocess.run([t.program("holdfastd"), "--data-dir", "x"], capture_output=True, text=True, timeout=60,
                           check=False)
     equal(done.returncode, 2, "exit status for an unknown option")
-    check("'--data'" in done.stderr, f"no suggestion for a mistyped option: {done.stderr}")
+    check(re.search("'--data-dir'.*--help", done.stderr, re.S), f"the error for an unknown option: {done.stderr}")
 
 
 def main(t):
     t.need_fuse()
-    mistyped_option_gets_a_suggestion(t)
+    unknown_option_is_named(t)
     mount_accepts_daemon_spellings(t)
     mount_accepts_commas(t)
     c = t.cluster(1, tls=True)

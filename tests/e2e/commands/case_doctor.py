@@ -74,7 +74,7 @@ def service_problems_are_reported(host, c, options):
     expect(host.doctor(env=service), policy_closed="chmod a+r /mnt/tls/policy.json")
     os.unlink(policy)
     host.write("holdfast/node.conf", lines + "\nmemebr x")
-    check(re.search(r"memebr.*\bmember\b", host.doctor(env=service)["options"]), "a misspelt line")
+    check(re.search(r"memebr.*holdfastd --help", host.doctor(env=service)["options"]), "a misspelt line")
     os.unlink(host.etc + "/holdfast/node.conf")
     host.write("default/holdfastd", "HOLDFASTD_OPTIONS='--id 1 --memebr x'\n")
     check("--memebr" in host.doctor()["options"], "a misspelt option")

@@ -199,8 +199,8 @@ TEST(test_file_and_command_line_are_merged)
         {"id\njoin yes\n", "--join --id 4", -1, {"join id=4 "}},
         {"id 1\n", "--id 4 --id 5", -1, {"id=4 id=5 ", "option=--id"}},
         /* Invalid files. */
-        {"id 1\n\nmembr 1=a,b\n", "", 2, {":3: |'membr'|'member'"}},
-        {"--id 1\n", "", 2, {":1: |'--id'|'id'"}},
+        {"id 1\n\nmembr 1=a,b\n", "", 2, {":3: |'membr'|--help"}},
+        {"--id 1\n", "", 2, {":1: |'--id'|dashes"}},
         {"id 1\nid 2\n", "", 2, {":2: |'id'| 1"}},
         {"join yes\n", "", 2, {":1: |'join'|value"}},
         {"id\n", "", 2, {":1: |'id'| N"}},
