@@ -12,18 +12,12 @@
 /* Return the error message (malloc()ed) for a line that options_set() does not recognize. */
 static char *explain_name(const struct config_line *line)
 {
-    struct buf known = BUF_INIT;
     int wants_value = options_wants_value(line->name);
     if (wants_value >= 0)
         return xasprintf("'%s' %s", line->name,
                          wants_value ? "needs a value"
                                      : "takes no value: the name alone enables it");
-    buf_printf(&known, "source cluster");
-    options_add_names(&known);
-    buf_add(&known, "", 1);
-    char *message = config_unknown_name(line->name, (const char *)known.data);
-    buf_deinit(&known);
-    return message;
+    return config_unknown_name(line->name, "mount.holdfast");
 }
 
 /* Apply line `index` of the file.  Return: NULL, or an error message that the caller frees. */
