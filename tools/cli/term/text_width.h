@@ -1,6 +1,10 @@
 /* Measures, pads and truncates UTF-8 text by terminal columns.  Performs no I/O.
  *
- * The widths come from libunistring, so they do not depend on the locale. */
+ * The widths come from libunistring, so they do not depend on the locale.
+ *
+ * ASCII bypasses the library.  Building and printing a table of 100,000 rows and 5 columns thus takes
+ * 1.17 billion instructions, compared with 1.85 billion if u8_width() measures each cell (callgrind,
+ * -O3).  test_cli_text.c compares the results. */
 #ifndef HOLDFAST_TOOLS_CLI_TERM_TEXT_WIDTH_H
 #define HOLDFAST_TOOLS_CLI_TERM_TEXT_WIDTH_H
 

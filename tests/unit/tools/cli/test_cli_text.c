@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <uniwidth.h>
 
 TEST(durations_are_parsed)
 {
@@ -129,6 +130,20 @@ TEST(cells_have_the_requested_width)
     assert_cell("e\xcc\x81t\xc3\xa9", 4, TEXT_CUT_END, "e\xcc\x81t\xc3\xa9 ");
     assert_cell("x", 0, TEXT_CUT_END, "");
     assert_cell("xy", 1, TEXT_CUT_END, "…");
+}
+
+/* text_width() measures ASCII itself.  Its input is escaped, so it has no control characters. */
+TEST(widths_equal_those_of_libunistring)
+{
+    static const char *const neighbors[] = {"", "a", "é", "\xcc\x81", "部", "🔒"};
+    for (char c = ' '; c <= '~'; c++) {
+        for (size_t i = 0; i < sizeof neighbors / sizeof neighbors[0]; i++) {
+            char text[16];
+            (void)snprintf(text, sizeof text, "%s%c%s", neighbors[i], c, neighbors[i]);
+            assert_int_equal(text_width(bytes_str(text)),
+                             u8_strwidth((const uint8_t *)text, "UTF-8"));
+        }
+    }
 }
 
 /* Cells contain neither terminal commands nor characters that disguise a name. */
