@@ -10,7 +10,8 @@
  * or to a '#' after white space, which starts a comment. A value in single or double quotes may
  * contain white space and '#'. Double quotes support the escapes \" and \\.
  *
- * In a mount's file, commas also separate options (mount_commas.h). Each is a config_line.
+ * In a mount's file, a comma outside quotes also separates options, and each is a config_line. The
+ * only exception is a comma between the nodes' addresses, as in `source a:7100,b:7100`.
  *
  * The calling program validates the names and values. */
 #ifndef HOLDFAST_OPTIONS_CONFIG_FILE_H
@@ -25,6 +26,8 @@ struct config_line {
     const char *name;  /* Empty only if the line is invalid. */
     const char *value; /* NULL = no value. */
     const char *wrong; /* Static syntax error message; NULL = valid. */
+    /* A value and a comma precede the option, so the user may have meant it as part of that value. */
+    bool follows_value;
 };
 
 struct config_file {
@@ -57,10 +60,10 @@ const char *config_file_value(const struct config_file *file, const char *name);
 /* Return the number of the first earlier line with the same name as lines[index], or 0. */
 unsigned config_file_repeats(const struct config_file *file, unsigned index);
 
-/* Return an allocated error message for an unknown option. The name is quoted only if it resembles
- * a known one, because the user may have passed a file that contains secrets.
- * @known: the valid names, separated by spaces. */
-char *config_unknown_name(const char *name, const char *known);
+/* Return an allocated error message for an unknown option. It shows the name only if that is a short
+ * word of letters, hyphens and underscores, because the user may have passed a file of secrets.
+ * @program: the program whose --help lists the valid names. */
+char *config_unknown_name(const char *name, const char *program);
 
 void config_file_deinit(struct config_file *file); /* Safe on a zeroed struct. */
 

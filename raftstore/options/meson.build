@@ -2,12 +2,10 @@ options_lib = static_library(
   'options',
   files(
     'config_file.c',
-    'mount_commas.c',
     'option_check.c',
     'option_reader.c',
     'option_table.c',
     'option_value.c',
-    'suggest.c',
   ),
   dependencies: base_dep,
 )

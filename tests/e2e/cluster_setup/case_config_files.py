@@ -118,22 +118,23 @@ def mount_accepts_commas(t):
     text = "host=web1,files\nlost=TERM,grace=5s\n"
     done = result(text)
     equal((done.returncode, done.stdout), (0, result(text.replace(",", "\n")).stdout), "commas instead of lines")
-    done = result("host=web1,fiels")
-    check(done.returncode == 1 and "commas.conf:2" in done.stderr and "'files'" in done.stderr, done)
-    done = result("host web1,rack7")
+    for text in ("host=web1,fiels", "host web1,rack7", "data /a,log", "data /a,", "data /a,x-b/c"):
+        done = result(text)
+        check(done.returncode == 1 and re.search("commas.conf:2: .*comma.*quote", done.stderr), done)
+    done = result('host "web1,rack7"')
     check(done.returncode == 0 and "host web1,rack7" in done.stdout, done)
 
 
-def mistyped_option_gets_a_suggestion(t):
+def unknown_option_is_named(t):
     done = subprocess.run([t.program("holdfastd"), "--data-dir", "x"], capture_output=True, text=True, timeout=60,
                           check=False)
     equal(done.returncode, 2, "exit status for an unknown option")
-    check("'--data'" in done.stderr, f"no suggestion for a mistyped option: {done.stderr}")
+    check(re.search("'--data-dir'.*--help", done.stderr, re.S), f"the error for an unknown option: {done.stderr}")
 
 
 def main(t):
     t.need_fuse()
-    mistyped_option_gets_a_suggestion(t)
+    unknown_option_is_named(t)
     mount_accepts_daemon_spellings(t)
     mount_accepts_commas(t)
     c = t.cluster(1, tls=True)
