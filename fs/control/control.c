@@ -2,9 +2,9 @@
 
 #include "fs/attr/attr.h"
 #include "fs/cache/root_getattr.h"
+#include "fs/fence/lost_walk.h"
 #include "fs/fuse/fuse_request.h"
 #include "fs/fuse/reply.h"
-#include "fs/loss/lost_walk.h"
 #include "fs/ops/ops.h"
 #include "fs/watch/inotify_replies.h"
 #include "raftstore/base/lock_name.h"

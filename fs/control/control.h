@@ -49,7 +49,7 @@ void control_metrics(struct fs *fs, bool with_totals, struct buf *out);
 void control_session(struct fs *fs, enum client_session_event event);
 
 /* Record the loss of a lease, or of all ranges of a lock owner. */
-void control_lease_lost(struct fs *fs, const struct lease *h);
+void control_lease_lost(struct fs *fs, const struct lease *h, const char *path);
 void control_lock_lost(struct fs *fs, const struct lock_owner *l);
 
 /* Record for the metrics that a program of the user `uid` has lost a lock that it relied on. */

@@ -151,11 +151,11 @@ static void add_lost(struct control *c,
     free(modes);
 }
 
-void control_lease_lost(struct fs *fs, const struct lease *h)
+void control_lease_lost(struct fs *fs, const struct lease *h, const char *path)
 {
     struct process_id process = h->n_successors > 0 ? h->successors[0] : (struct process_id){0, 0};
     fs->control->n_leases_lost++;
-    add_lost(fs->control, h->at->path, NULL, h->token, "lease", process, h->uid);
+    add_lost(fs->control, path, NULL, h->token, "lease", process, h->uid);
 }
 
 void control_lock_lost(struct fs *fs, const struct lock_owner *l)

@@ -6,6 +6,7 @@
 #include "fs/daemon/heartbeat.h"
 #include "fs/daemon/host_shutdown.h"
 #include "fs/loss/lock_lost.h"
+#include "fs/loss/loss_queue.h"
 #include "fs/proxy/proxy.h"
 #include "fs/supervisor/daemon_link.h"
 #include "fs/sys/host.h"
@@ -126,6 +127,8 @@ static void daemon_stop(struct daemon *d)
     uv_close((uv_handle_t *)&d->retry, NULL);
     uv_close((uv_handle_t *)&d->gate.timer, NULL);
     uv_close((uv_handle_t *)&d->look, NULL);
+    uv_close((uv_handle_t *)&d->end_turn, NULL);
+    uv_close((uv_handle_t *)&d->next_turn, NULL);
     renewal_deinit(&d->renewal);
     client_outage_close(&d->outage);
     user_report_close(&d->user_report);
@@ -146,6 +149,7 @@ static void daemon_stop(struct daemon *d)
 
 void daemon_exit_mounted(struct daemon *d, int status)
 {
+    loss_queue_drain(&d->fs);
     d->fs.closed = true;
     lock_lost_close(&d->fs);
     daemon_link_stopping(d->config->inherited->link);
@@ -218,6 +222,18 @@ static void choose_host(struct daemon *d)
     d->host[LOCK_HOST_BYTES_MAX] = '\0';
 }
 
+static void on_next_turn(uv_timer_t *)
+{
+}
+
+static void end_turn(uv_prepare_t *handle)
+{
+    struct daemon *d = handle->data;
+    /* The client writes in this phase of the next turn, so the loop must not block before that. */
+    if (loss_queue_finish(&d->fs))
+        (void)uv_timer_start(&d->next_turn, on_next_turn, 0, 0); /* Never fails. */
+}
+
 static int start(struct daemon *d)
 {
     const struct options *o = d->config->options;
@@ -244,6 +260,10 @@ static int start(struct daemon *d)
     choose_host(d);
     fs_init(&d->fs, &d->loop, o, d->cluster, d->config->dir, d->host, d->config->inherited->records,
             d->config->inherited->journal);
+    (void)uv_timer_init(&d->loop, &d->next_turn);
+    (void)uv_prepare_init(&d->loop, &d->end_turn);
+    (void)uv_prepare_start(&d->end_turn, end_turn);
+    d->end_turn.data = d;
     d->fs.usages.memory_bytes = memory_limit_bytes();
     return 0;
 }

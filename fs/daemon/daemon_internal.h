@@ -39,6 +39,8 @@ struct daemon {
     struct client_outage outage;
     struct buf warnings; /* Startup warnings for the user, separated by "; ". */
     /* Retries starting the embedded store, or polls whether every node has refused this mount. */
+    uv_prepare_t end_turn; /* Runs the queued effects before the loop blocks. */
+    uv_timer_t next_turn;
     uv_timer_t retry;
     uv_timer_t look; /* Polls for a renewed certificate.  Does not keep the loop alive. */
     struct renewal renewal;

@@ -36,9 +36,6 @@ void lock_lost_by_rename(struct fs *fs, const struct target *name);
 /* Handle an event that reports a lock of this mount as broken, renamed or released. */
 void lock_lost_on_event(struct fs *fs, const Hf__Event *event);
 
-/* Report a lost lease, and stop its job if `lost_scope=` includes the lease. */
-void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause);
-
 /* At unmount, report as lost the session's locks, which other clients can acquire immediately, and
  * the auto-renewed leases. Call this before closing the client. A lease that its holder renews
  * explicitly stays valid, and can be renewed through the next mount. */

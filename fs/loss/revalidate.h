@@ -2,7 +2,7 @@
  *
  * At most REVALIDATE_IN_FLIGHT_MAX queries are in flight. Each is retried until the cluster
  * responds, because a missing response does not show that the hold is valid. Losses are reported
- * through `on_gone` and leases_gone(). */
+ * through lock_lost() and leases_gone(). */
 #ifndef HOLDFAST_FS_LOSS_REVALIDATE_H
 #define HOLDFAST_FS_LOSS_REVALIDATE_H
 
@@ -20,20 +20,16 @@ struct lease;
 struct lock_owner;
 TAILQ_HEAD(revalidation_list, revalidation);
 
-typedef void (*revalidate_gone_cb)(struct fs *fs, struct lock_owner *l, struct loss_cause cause);
-
 struct revalidation_queue {
     struct revalidation_list waiting; /* Checks that have not been sent yet. */
     unsigned n_in_flight;             /* Number of queries in flight. */
     unsigned n_suspects;              /* Unfinished checks of lock owners after missed events. */
     uv_timer_t again;                 /* Retry delay; no query is sent while it runs. */
     bool closed;
-    /* Called when the cluster lacks a range of this lock owner. May free `l`. */
-    revalidate_gone_cb on_gone;
 };
 
 /* The caller frees the result with free() once the loop has closed its timer. */
-struct revalidation_queue *revalidate_new(struct fs *fs, revalidate_gone_cb on_gone);
+struct revalidation_queue *revalidate_new(struct fs *fs);
 
 /* Stop sending queries. Call this before closing the client. */
 void revalidate_close(struct revalidation_queue *all);

@@ -177,26 +177,16 @@ void stop_confirm_add_lock(const struct lock_owner *l)
     (void)add(l->file->fs, &b, bytes_str(l->text), 0);
 }
 
-/* Return true if the loss of another lock has already stopped the holder.  A new search may then find
- * no member, because they have exited. */
-static bool was_found(const struct fs *fs, struct lease *h)
+void stop_confirm_add_lease(struct fs *fs, const struct lease_effect *loss, bool was_reached)
 {
-    struct lock_job job = lease_job_describe(h);
-    bool is_signaled =
-        job.keeper.pid != 0 && journal_has_signaled(fs->stopping.journal, job.keeper);
-    for (unsigned i = 0; i < job.n_holders && i < job.n_successors; i++)
-        is_signaled |= journal_has_signaled(fs->stopping.journal, job.successors[i]);
-    return is_signaled && job_signal_applies(fs, h);
-}
-
-void stop_confirm_add_lease(struct fs *fs, struct lease *h, uint64_t newest_token)
-{
+    const struct lease *h = loss->lease;
     const struct lock_owner *l;
-    struct broken_lock b = {.target.path = h->at->path,
+    uint64_t newest_token = loss->cause.newest_token;
+    struct broken_lock b = {.target.path = loss->path,
                             .lease = h->token,
                             .token = newest_token != 0 ? newest_token : h->token,
                             .mark = h->job.mark,
-                            .evidence = was_found(fs, h) ? EVIDENCE_PRESENT : EVIDENCE_LEASE};
+                            .evidence = was_reached ? EVIDENCE_PRESENT : EVIDENCE_LEASE};
     LIST_FOREACH(l, &h->lockers, in_lease) /* Their jobs also work under the lease. */
         stopping_mark(&fs->stopping, &b.mark, l->mark.job);
     (void)add(fs, &b, bytes_str(""), 0);

@@ -27,8 +27,8 @@ void stop_confirm_restore(struct fs *fs);
 /* Await the stop of a lock's holder.  Call after its job is queued, while the owner has its ranges. */
 void stop_confirm_add_lock(const struct lock_owner *l);
 
-/* The same for a lease, before the search for its job.  @newest_token: as in struct loss_cause. */
-void stop_confirm_add_lease(struct fs *fs, struct lease *h, uint64_t newest_token);
+/* The same for a lease, before the search for its job.  @was_reached: see job_signal_has_reached(). */
+void stop_confirm_add_lease(struct fs *fs, const struct lease_effect *loss, bool was_reached);
 
 /* Confirm the break that an event reports, because the holder had already given the lock up. */
 void stop_confirm_add_released(struct fs *fs, const Hf__Event *event);

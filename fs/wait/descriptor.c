@@ -12,6 +12,7 @@
 #include "fs/fuse/request_id.h"
 #include "fs/loss/job_signal.h"
 #include "fs/ops/ops.h"
+#include "fs/watch/poller.h"
 #include "raftstore/base/log.h"
 
 #include <errno.h>
@@ -145,7 +146,7 @@ static void unlock(struct wait_call *c)
     undo_truncation(h, c->ino, NULL, NULL);
     request_id_redirect(c->req, (struct reply_redirect){on_unlocked, c});
     ops_flock(c->req, h->inode->number, &(struct fuse_file_info){.fh = h->number}, LOCK_UN);
-    h->fs->loss.wake_pollers(h);
+    poll_wake(h);
 }
 
 void wait_descriptor_unlock(fuse_req_t req, fuse_ino_t ino, struct handle *h)

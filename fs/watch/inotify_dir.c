@@ -3,8 +3,8 @@
 
 #include "fs/attr/attr.h"
 #include "fs/cluster/cluster_rpc.h"
-#include "fs/flock/lease_rename.h"
 #include "fs/flock/lock_owner.h"
+#include "fs/loss/lease_rename.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"

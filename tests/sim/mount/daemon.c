@@ -5,6 +5,7 @@
 #include "fs/control/control.h"
 #include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
+#include "fs/loss/loss_queue.h"
 #include "fs/loss/revalidate.h"
 #include "fs/ops/try_flock.h"
 #include "fs/recovery/inflight.h"
@@ -23,6 +24,7 @@ static void process(struct mount *m, struct bytes bytes)
 {
     struct message message;
     memcpy(&message, bytes.data, sizeof message);
+    loss_queue_drain(&m->daemon->fs);
     if (message.head.opcode == FUSE_INIT)
         mount_state_set_init(&m->daemon->fs, bytes);
     libfuse_process(&m->kernel, &message);
@@ -67,6 +69,8 @@ void daemon_serve(struct mount *m)
 static void on_turn(void *arg)
 {
     struct mount *m = arg;
+    if (m->daemon->client != NULL)
+        (void)loss_queue_finish(&m->daemon->fs);
     settle(m);
     if (m->daemon->records != NULL) /* Otherwise on_freed() has freed the descriptors. */
         mount_check_descriptors(m);
@@ -106,7 +110,7 @@ void control_lock_lost(struct fs *fs, const struct lock_owner *l)
         p->call.has_lost_lock |= p->pid == l->process.pid;
 }
 
-void control_lease_lost(struct fs *fs, const struct lease *h)
+void control_lease_lost(struct fs *fs, const struct lease *h, const char *)
 {
     struct mount *m = site_current()->step_arg;
     if (!fs->closed)
@@ -190,6 +194,12 @@ static void on_event(void *arg, const Hf__Event *event)
     fs_on_event(&m->daemon->fs, event);
 }
 
+static void after_lease_lost(void *arg)
+{
+    struct mount *m = arg;
+    loss_queue_drain(&m->daemon->fs);
+}
+
 static void on_gap(void *arg)
 {
     struct mount *m = arg;
@@ -247,6 +257,7 @@ static void start_client(struct mount *m, const char *host)
         .is_checking_holds = is_checking_holds,
         .on_watch = on_watch,
         .records = m->daemon->records,
+        .after_lease_lost = after_lease_lost,
         .on_write = settle,
         .arg = m,
     };

@@ -11,8 +11,8 @@
  * cannot continue it removes the mark.  A new call that looks like a continuation fails once.
  *
  * The marks are not saved, because a new daemon fences all blocked threads (fence_restored()). */
-#ifndef HOLDFAST_FS_LOSS_LOST_WALK_H
-#define HOLDFAST_FS_LOSS_LOST_WALK_H
+#ifndef HOLDFAST_FS_FENCE_LOST_WALK_H
+#define HOLDFAST_FS_FENCE_LOST_WALK_H
 
 #include "fs/fuse/fuse_request.h"
 

@@ -1,4 +1,4 @@
-#include "fs/loss/lost_walk.h"
+#include "fs/fence/lost_walk.h"
 
 #include <linux/fuse.h>
 #include <stdlib.h>

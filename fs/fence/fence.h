@@ -13,10 +13,12 @@
  *
  * The command lists the locks that are not known to be lost, and the lock table checks them.  It
  * also lists lost locks if only the lock table can tell whether they are on the changed file. */
-#ifndef HOLDFAST_FS_LOSS_FENCE_H
-#define HOLDFAST_FS_LOSS_FENCE_H
+#ifndef HOLDFAST_FS_FENCE_FENCE_H
+#define HOLDFAST_FS_FENCE_FENCE_H
 
 #include "fs/fuse/fuse_request.h"
+
+struct fence_list;
 
 /* The caller frees the result with free(), after fence_close() and a turn of the loop. */
 struct fence_state *fence_state_new(struct fs *fs);

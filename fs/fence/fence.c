@@ -1,10 +1,10 @@
-#include "fs/loss/fence.h"
+#include "fs/fence/fence.h"
 
+#include "fs/fence/lost_walk.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/owner_index.h"
 #include "fs/flock/request.h"
 #include "fs/inode/path.h"
-#include "fs/loss/lost_walk.h"
 #include "fs/sys/blocked_threads.h"
 #include "raftstore/base/fence_list.h"
 #include "raftstore/base/protocol.h"

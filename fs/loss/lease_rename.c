@@ -1,7 +1,8 @@
-#include "fs/flock/lease_rename.h"
+#include "fs/loss/lease_rename.h"
 
 #include "fs/flock/lock_owner.h"
 #include "fs/job/loss_log.h"
+#include "fs/watch/poller.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
 
@@ -53,7 +54,7 @@ static bool keeps_up_with(const struct inode *name, const struct lease *lease)
 
 /* lease_may_move() can prevent neither another client's rename nor a lock during this mount's.  A
  * descriptor that stays behind loses its lock, because its writes would reach the old name. */
-static void lose_locks_of_name(struct fs *fs, const struct lease *lease)
+static void lose_locks_of_name(const struct lease *lease)
 {
     const struct lock_owner *l;
     const struct lock_link *link;
@@ -64,7 +65,7 @@ static void lose_locks_of_name(struct fs *fs, const struct lease *lease)
                 continue;
             h->lost = true;
             handle_changed(h);
-            fs->loss.wake_pollers(h);
+            poll_wake(h);
             loss_log_lock(bytes_str(h->inode->path), lease->token, l->process.pid,
                           loss_cause(LOSS_RENAMED));
         }
@@ -81,7 +82,7 @@ void lease_renamed(struct fs *fs, uint64_t token, struct bytes to, uint64_t inde
     if (h == NULL || leases_moved(h, path, index, event)) {
         lease_move_inode(fs, inode_of_lease(&fs->inodes, token), path);
         if (h != NULL) {
-            lose_locks_of_name(fs, h);
+            lose_locks_of_name(h);
             LOG_DEBUG("renamed", "path=%s to=%s token=%" PRIu64, log_quote(bytes_str(old)),
                       log_quote(bytes_str(path)), token);
         }

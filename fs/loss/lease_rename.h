@@ -1,6 +1,6 @@
 /* Decides whether a lease may be renamed, and updates the daemon's state afterwards. */
-#ifndef HOLDFAST_FS_FLOCK_LEASE_RENAME_H
-#define HOLDFAST_FS_FLOCK_LEASE_RENAME_H
+#ifndef HOLDFAST_FS_LOSS_LEASE_RENAME_H
+#define HOLDFAST_FS_LOSS_LEASE_RENAME_H
 
 #include "fs/core/fs.h"
 
