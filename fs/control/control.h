@@ -36,9 +36,6 @@ void control_free(struct control *c);
 int control_restore(struct fs *fs);
 void control_restored(struct fs *fs);
 
-/* Build the libfuse handler table: fs_ops, wrapped by the control directory's handlers. */
-void control_operations(struct fuse_lowlevel_ops *ret_ops);
-
 /* Append the content of `.holdfast/metrics`, except for the build and process metrics.
  * @with_totals: include the numbers of locks, waiters, losses and events. */
 void control_metrics(struct fs *fs, bool with_totals, struct buf *out);

@@ -3,7 +3,6 @@
 
 #include "fs/flock/lock_owner.h"
 #include "fs/flock/request.h"
-#include "fs/ops/rate_limit.h"
 #include "raftstore/base/prometheus.h"
 #include "raftstore/base/version.h"
 #include "raftstore/telemetry/user_counts.h"
@@ -116,7 +115,7 @@ static void add_holds(struct fs *fs, struct buf *out)
     prometheus_labelled(&p, "kind", "flock", n.locks[LOCK_OWNER_FLOCK]);
     prometheus_labelled(&p, "kind", "fcntl", n.locks[LOCK_OWNER_FCNTL]);
     prometheus_single(out, "holdfast_mount_rate_limited_total", "counter",
-                      "Lock requests delayed or refused by rate=.", user_rate_n_limited(fs->rate));
+                      "Lock requests delayed or refused by rate=.", fs->stats.n_rate_limited);
     prometheus_single(out, "holdfast_mount_waiters", "gauge",
                       "Blocking lock calls that are waiting.", n.waiting);
     p = prometheus_begin(out, "holdfast_mount_lost_holds_total", "counter",

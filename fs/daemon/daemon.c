@@ -1,10 +1,10 @@
 /* Starts and stops the daemon. */
-#include "fs/control/mount_users.h"
 #include "fs/core/fs.h"
 #include "fs/daemon/daemon_internal.h"
 #include "fs/daemon/fuse_session.h"
 #include "fs/daemon/heartbeat.h"
 #include "fs/daemon/host_shutdown.h"
+#include "fs/fuse/user_calls.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/loss/loss_queue.h"
 #include "fs/proxy/proxy.h"
@@ -375,7 +375,7 @@ int daemon_run(const struct daemon_config *config)
     (void)uv_run(&d.loop, UV_RUN_DEFAULT);
     fuse_channel_deinit(&d.channel);
     proxy_free(d.proxy);
-    mount_users_deinit(&d.fs);
+    user_calls_deinit(&d.fs);
     fs_deinit(&d.fs);
     otlp_stop(d.otlp);
     buf_deinit(&d.warnings);

@@ -97,10 +97,10 @@ void daemon_mount(struct daemon *d)
     (void)uv_timer_stop(&d->retry); /* Never fails. */
     d->fs.dir = d->config->dir;
     d->fs.on_wake = daemon_on_wake;
-    d->fs.on_init = on_mount_usable;
     d->fs.arg = d;
-    if (fuse_channel_open(&d->channel, &d->fs, d->config->dir, daemon_on_unmounted, d, &message) ==
-        0) {
+    if (fuse_channel_open(&d->channel, &d->fs, d->config->dir,
+                          (struct channel_owner){on_mount_usable, daemon_on_unmounted, d},
+                          &message) == 0) {
         daemon_link_mounted(d->config->inherited->link, d->channel.fd);
         return;
     }
@@ -133,7 +133,6 @@ void daemon_adopt(struct daemon *d)
 {
     d->fs.dir = d->config->dir;
     d->fs.on_wake = daemon_on_wake;
-    d->fs.on_init = on_mount_usable;
     d->fs.arg = d;
     d->fs.root_stale = true;
     d->had_session = true;
@@ -145,7 +144,8 @@ void daemon_adopt(struct daemon *d)
         daemon_refuse_state(d, r);
     const struct inheritance *i = d->config->inherited;
     r = fuse_channel_adopt(&d->channel, &d->fs, i->fuse_fd, isolation_of(i),
-                           i->killed || i->fatal.source == REQUEST_SOCKET, daemon_on_unmounted, d);
+                           i->killed || i->fatal.source == REQUEST_SOCKET,
+                           (struct channel_owner){on_mount_usable, daemon_on_unmounted, d});
     if (r < 0)
         daemon_refuse_state(d, r);
     if (i->killed && i->n_explained < CRASHES_RECENT) {

@@ -9,6 +9,12 @@
 #include "fs/daemon/busy_mount.h"
 #include "fs/recovery/inflight.h"
 
+struct channel_owner {
+    void (*on_usable)(void *arg); /* Called when the mount is usable and can survive a restart. */
+    void (*on_gone)(void *arg);   /* Called after an external unmount or a read error. */
+    void *arg;
+};
+
 struct fuse_channel {
     /* Checked before each reply is sent.  The daemon sets it once the mount is usable. */
     struct heartbeat *heartbeat;
@@ -40,8 +46,8 @@ struct fuse_channel {
     unsigned n_ticks;
     uv_timer_t trial;
     struct busy_mount busy;
-    void (*on_gone)(void *arg); /* Called after an external unmount or a read error. */
-    void *arg;
+    uint64_t init_unique; /* ID of the FUSE_INIT request until it has a reply; otherwise 0. */
+    struct channel_owner owner;
 };
 
 /* Check, without mounting, that the installed libfuse accepts the options and processes a request.
@@ -57,8 +63,7 @@ int fuse_channel_check(const struct options *options, char **ret_message);
 int fuse_channel_open(struct fuse_channel *c,
                       struct fs *fs,
                       const char *dir,
-                      void (*on_gone)(void *arg),
-                      void *arg,
+                      struct channel_owner owner,
                       char **ret_message);
 
 /* Resume a previous daemon's mount after fs_restore().  Call fuse_channel_replay() next.
@@ -71,8 +76,7 @@ int fuse_channel_adopt(struct fuse_channel *c,
                        int fd,
                        enum replay_isolation isolation,
                        bool killed,
-                       void (*on_gone)(void *arg),
-                       void *arg);
+                       struct channel_owner owner);
 
 /* Replay the requests that the previous daemon left without a reply, then start reading new ones. */
 void fuse_channel_replay(struct fuse_channel *c);

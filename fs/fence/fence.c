@@ -88,7 +88,7 @@ static void note_blocked(void *arg, pid_t thread, bool awaits_reply)
     const struct searched_loss *loss = arg;
     struct fence_state *s = loss->fs->fences;
     /* Before the daemon serves, the request may be one that its predecessor has read. */
-    bool is_unconfirmed = awaits_reply && loss->fs->channel != NULL;
+    bool is_unconfirmed = awaits_reply && loss->fs->has_device;
     s->has_unconfirmed |= is_unconfirmed;
     if (s->n_blocked == THREADS_MAX)
         memmove(s->blocked, s->blocked + 1, --s->n_blocked * sizeof s->blocked[0]);
@@ -97,7 +97,7 @@ static void note_blocked(void *arg, pid_t thread, bool awaits_reply)
 
 static int served_fd(const struct fs *fs)
 {
-    return fs->channel != NULL ? fs->fuse_fd : -1;
+    return fs->has_device ? fs->fuse_fd : -1;
 }
 
 static void continue_search(const struct fs *fs, struct recent_loss *loss, unsigned *budget)

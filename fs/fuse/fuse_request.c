@@ -143,7 +143,9 @@ void fuse_request_reply_errno(struct fuse_request *r, int error)
 void fuse_request_set_grant(const struct fuse_request *r, struct reply_grant grant)
 {
     assert(r->req == NULL);
-    r->fs->set_reply_grant(r->fs->inflight, r->unique, grant);
+    struct queued_reply *reply = outbox_find(&r->fs->outbox, r->unique);
+    if (reply != NULL)
+        reply->grant = grant;
 }
 
 uint64_t fuse_request_timeout_ms(const struct fuse_request *r)

@@ -27,6 +27,7 @@ struct fuse_stats_kind {
 };
 
 struct fuse_stats {
+    uint64_t n_rate_limited; /* Lock requests that the option rate= has delayed or refused. */
     /* Statistics by FUSE opcode; owned. An element is NULL until the first reply for its opcode. */
     struct fuse_stats_kind *kinds[FUSE_STATS_OPCODES];
     struct fuse_stats_slot *slots; /* Owned: requests without a reply, with linear probing. */

@@ -84,4 +84,7 @@ void ops_rename(fuse_req_t req,
 /* The handler table for libfuse. */
 extern const struct fuse_lowlevel_ops fs_ops;
 
+/* control_ops.c: build the handler table that wraps fs_ops with the handlers of `.holdfast/`. */
+void control_operations(struct fuse_lowlevel_ops *ret_ops);
+
 #endif

@@ -52,7 +52,6 @@ struct user_rate {
     struct rate_table *table;     /* Token buckets by uid. */
     struct user_queue *queues;    /* Hash table by uid. */
     struct fuse_lowlevel_ops ops; /* The wrapped handlers. */
-    uint64_t n_limited;
 };
 
 static uint64_t now_ns(void)
@@ -89,7 +88,7 @@ bool user_rate_allows(struct user_rate *rate, uid_t uid)
      * them. */
     if (rate == NULL || (queue_find(rate, uid) == NULL && take_token(rate, uid)))
         return true;
-    rate->n_limited++;
+    rate->fs->stats.n_rate_limited++;
     LOG_WARN_LIMITED(
         "a user exceeds the rate= limit; that user's lock requests are delayed or refused",
         "uid=%u", uid);
@@ -368,11 +367,6 @@ void user_rate_install(struct fs *fs, struct fuse_lowlevel_ops *ops)
     ops->link = user_rate_link;
     ops->flock = user_rate_flock;
     ops->setlk = user_rate_setlk;
-}
-
-uint64_t user_rate_n_limited(const struct user_rate *rate)
-{
-    return rate != NULL ? rate->n_limited : 0;
 }
 
 void user_rate_close(struct user_rate *rate)

@@ -34,9 +34,6 @@ bool user_rate_allows(struct user_rate *rate, uid_t uid); /* A NULL `rate` allow
 /* Fail a call with EWOULDBLOCK if it is delayed.  Return: false if it is not. */
 bool user_rate_cancel(struct user_rate *rate, fuse_req_t req);
 
-/* Return the number of requests that were delayed or refused; 0 for NULL. */
-uint64_t user_rate_n_limited(const struct user_rate *rate);
-
 /* The mount is closing: fail the delayed calls with EIO.  NULL is ignored. */
 void user_rate_close(struct user_rate *rate);
 

@@ -28,8 +28,6 @@
 #include "fs/core/fs.h"
 #include "raftstore/base/bytes.h"
 
-#include <sys/uio.h>
-
 #define INFLIGHT_TRIES_MAX 3u
 #define INFLIGHT_KILLS_MAX 10u
 
@@ -60,13 +58,7 @@ void inflight_done(struct inflight *in);
 /* Return whether the last request read still needs a reply. */
 bool inflight_waits(const struct inflight *in);
 
-/* Return true if the reply to a request is queued for the next inflight_settle(). */
-bool inflight_has_reply(const struct inflight *in, uint64_t unique);
-
-/* Queue an encoded reply for inflight_settle().  Return: as writev(2). */
-ssize_t inflight_reply(struct inflight *in, struct iovec *parts, int n);
-
-/* Commit the changed state, then write the queued replies.  Cheap if there is nothing to do. */
+/* Commit the changed state, then write the replies in fs.outbox.  Cheap if there is nothing to do. */
 void inflight_settle(struct inflight *in);
 
 /* Flush the queued replies at unmount.  Later replies fail immediately. */

@@ -50,6 +50,9 @@ void poll_wake_session(struct fs *fs);
  * serving. */
 void poll_restored(struct fs *fs);
 
+/* Free the poller of a file that is closed, if it has one. */
+void poll_free(struct handle *h);
+
 /* Stop all poll timers at unmount, including those of files that are still open. */
 void poll_close(struct fs *fs);
 

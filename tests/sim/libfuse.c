@@ -81,9 +81,9 @@ static int answer(fuse_req_t r, int error, const struct answer *a)
     flat.data = NULL;
     for (int i = 1; i < n_parts; i++)
         head.len += (uint32_t)parts[i].iov_len;
-    ssize_t n = inflight_reply(r->kernel->inflight, parts, n_parts);
+    int status = outbox_add(r->kernel->fs, parts, n_parts);
     request_free(r);
-    return n < 0 ? (int)n : 0;
+    return status;
 }
 
 int fs_reply_err(fuse_req_t r, int error)
