@@ -1,6 +1,7 @@
 #include "fs/cache/last_lookup.h"
 
 #include "fs/attr/attr.h"
+#include "fs/cache/state.h"
 #include "fs/fuse/fuse_request.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
@@ -38,7 +39,7 @@ void last_lookups_free(struct last_lookups *lookups)
 
 static struct last_lookup *slot_of(const struct fs *fs, uint64_t number)
 {
-    return &fs->last_lookups->slots[number % SLOTS];
+    return &fs->cache->last_lookups->slots[number % SLOTS];
 }
 
 void last_lookup_forget(struct fs *fs, uint64_t number)

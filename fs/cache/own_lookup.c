@@ -1,5 +1,6 @@
 #include "fs/cache/own_lookup.h"
 
+#include "fs/cache/state.h"
 #include "fs/file/dir_handle.h"
 
 /* A later GETATTR is assumed to belong to another system call. */
@@ -7,7 +8,7 @@
 
 static struct unconfirmed_lookup *slot_of(struct fs *fs, uint32_t thread)
 {
-    return &fs->unconfirmed[thread % FS_UNCONFIRMED_LOOKUPS];
+    return &fs->fuse.unconfirmed[thread % FS_UNCONFIRMED_LOOKUPS];
 }
 
 static bool is_recent(const struct fs *fs, const struct unconfirmed_lookup *u)
@@ -18,7 +19,7 @@ static bool is_recent(const struct fs *fs, const struct unconfirmed_lookup *u)
 /* Return true if a GETATTR can come from fstat(2), which the kernel does not retry after ESTALE. */
 static bool is_open(const struct fs *fs, const struct inode *inode)
 {
-    const struct dir_handle *d = inode->type == S_IFDIR ? fs->dir_handles : NULL;
+    const struct dir_handle *d = inode->type == S_IFDIR ? fs->files->dir_handles : NULL;
     while (d != NULL && d->inode != inode)
         d = d->hh.next;
     return d != NULL || inode->n_open > 0;
@@ -38,7 +39,7 @@ struct inode *own_lookup_find(fuse_req_t req, const struct inode *directory, con
     struct unconfirmed_lookup *slot = slot_of(fs, thread);
     struct lineage lineage;
     bool may_use_slot = slot->thread == thread ? !slot->is_retry : !is_recent(fs, slot);
-    if (thread == 0 || !may_use_slot || fs->root_stale || !client_in_touch(fs->client))
+    if (thread == 0 || !may_use_slot || fs->cache->root_stale || !client_in_touch(fs->client))
         return NULL;
     const struct lease *lease = leases_find_live(&fs->leases, path);
     if (lease == NULL || lease->is_provisional_dir || lease->moves_to != NULL)
@@ -70,8 +71,8 @@ bool own_lookup_must_confirm(fuse_req_t req, const struct inode *inode)
 void own_lookup_forget(struct fs *fs, uint32_t thread, bool is_path_walk)
 {
     struct unconfirmed_lookup *slot = slot_of(fs, thread);
-    fs->current.is_retry = thread != 0 && slot->thread == thread && slot->is_retry &&
-                           uv_now(fs->loop) - slot->since_ms < fs->options->timeout_ms;
+    fs->fuse.current.is_retry = thread != 0 && slot->thread == thread && slot->is_retry &&
+                                uv_now(fs->loop) - slot->since_ms < fs->options->timeout_ms;
     if (slot->thread == thread && !(slot->is_retry && is_path_walk))
         slot->thread = 0;
 }

@@ -20,7 +20,7 @@ struct inode *own_lookup_find(fuse_req_t req, const struct inode *directory, con
 bool own_lookup_must_confirm(fuse_req_t req, const struct inode *inode);
 
 /* Call for a thread's requests other than GETATTR, which show that no confirmation follows.  Sets
- * fs->current.is_retry.
+ * fs->fuse.current.is_retry.
  * @is_path_walk: the request is a LOOKUP or READLINK, which does not complete a retried call. */
 void own_lookup_forget(struct fs *fs, uint32_t thread, bool is_path_walk);
 

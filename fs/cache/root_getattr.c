@@ -2,6 +2,7 @@
 
 #include "fs/attr/attr.h"
 #include "fs/cache/dir_refresh.h"
+#include "fs/cache/state.h"
 #include "fs/cluster/cluster_rpc.h"
 #include "fs/loss/lock_lost.h"
 #include "raftstore/base/buf.h"
@@ -61,10 +62,10 @@ static void on_response(void *arg, const struct client_reply *r)
     if (node != NULL) {
         uint64_t took_ms = (clock_mono_ns(clock_system()) - g->asked_mono_ns) / NS_PER_MS;
         struct inode *root = inode_get(&fs->inodes, INODE_ROOT);
-        fs->root_timeout_ms = 2 * took_ms;
-        dir_refresh_on_read(fs->dir_refresh, g->asked_mono_ns);
+        fs->cache->root_timeout_ms = 2 * took_ms;
+        dir_refresh_on_read(fs->cache->dir_refresh, g->asked_mono_ns);
         attr_update_directory(root, node, g->asked_mono_ns);
-        fs->root_stale = false;
+        fs->cache->root_stale = false;
         reply(g, attr_timeout_s(fs, root));
     } else if (error == ETIMEDOUT && fuse_request_waiting(&g->request) &&
                g->request.walk != WALK_TIMED_OUT) {
@@ -79,7 +80,7 @@ static void send_query(struct root_getattr *g)
     struct fs *fs = g->request.fs;
     uint64_t now = clock_mono_ns(clock_system());
     if (!client_in_touch(fs->client)) {
-        fs->root_stale = true;
+        fs->cache->root_stale = true;
         reply(g, 0);
         return;
     }
@@ -99,7 +100,7 @@ void root_assume(struct fs *fs)
 {
     struct inode *root = inode_get(&fs->inodes, INODE_ROOT);
     inode_store_ownership(root, (struct ownership){root->uid, root->gid, 01777});
-    fs->root_stale = true;
+    fs->cache->root_stale = true;
 }
 
 static void on_interrupt(struct fuse_request *r)
@@ -112,8 +113,8 @@ void root_getattr(fuse_req_t req)
     struct root_getattr *g = xcalloc(1, sizeof *g);
     fuse_request_init(&g->request, req, on_interrupt);
     g->end_mono_ns = g->request.until_mono_ns;
-    g->query_timeout_ms = g->request.fs->root_timeout_ms > FIRST_TIMEOUT_MS
-                              ? g->request.fs->root_timeout_ms
+    g->query_timeout_ms = g->request.fs->cache->root_timeout_ms > FIRST_TIMEOUT_MS
+                              ? g->request.fs->cache->root_timeout_ms
                               : FIRST_TIMEOUT_MS;
     send_query(g);
 }
@@ -138,7 +139,7 @@ int root_confirmed(struct fs *fs, const struct client_reply *r, const struct roo
     if (node == NULL)
         return error;
     attr_update_directory(root, node, cached->asked_mono_ns);
-    fs->root_stale = false;
+    fs->cache->root_stale = false;
     bool same = root->perm == cached->perm && root->uid == cached->uid && root->gid == cached->gid;
     return same ? 0 : ESTALE;
 }

@@ -24,7 +24,7 @@ struct root_cached {
     uint32_t perm;
 };
 
-/* Send a query to revalidate the root directory's stale attributes (fs->root_stale).
+/* Send a query to revalidate the root directory's stale attributes (fs->cache->root_stale).
  *
  * @ret_cached: receives the cached attributes against which the kernel checked the caller's access.
  * They are copied because a concurrent revalidation may update the inode.

@@ -237,7 +237,7 @@ void control_events_poll(fuse_req_t req, struct control_handle *h, bool wants_wa
     bool more = event_log_has_more(&h->control->events.log, &h->reader);
     if (wants_wakeup) {
         set_wants_wakeup(h, true);
-        h->poll_number = h->control->fs->current.poll_number;
+        h->poll_number = h->control->fs->fuse.current.poll_number;
         control_handle_changed(h);
     }
     (void)fs_reply_poll(req, more ? POLLIN | POLLRDNORM : 0);

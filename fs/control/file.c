@@ -150,9 +150,9 @@ void control_open(fuse_req_t req, fuse_ino_t node, enum control_file file, char 
         return;
     }
     /* A restarted daemon can receive an OPEN whose handle it has restored already. */
-    HASH_FIND(hh, c->handles, &c->fs->current.unique, sizeof c->fs->current.unique, h);
+    HASH_FIND(hh, c->handles, &c->fs->fuse.current.unique, sizeof c->fs->fuse.current.unique, h);
     if (h == NULL)
-        h = control_handle_new(c, c->fs->current.unique, file, path, fuse_req_ctx(req)->uid);
+        h = control_handle_new(c, c->fs->fuse.current.unique, file, path, fuse_req_ctx(req)->uid);
     else
         free(path);
     h->node = node;

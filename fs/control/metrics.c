@@ -14,8 +14,8 @@ struct control_counts control_count(struct fs *fs)
 {
     return (struct control_counts){
         .leases = fs->leases.n_live,
-        .locks = {[LOCK_OWNER_FLOCK] = fs->n_held[LOCK_OWNER_FLOCK],
-                  [LOCK_OWNER_FCNTL] = fs->n_held[LOCK_OWNER_FCNTL]},
+        .locks = {[LOCK_OWNER_FLOCK] = fs->flock->n_held[LOCK_OWNER_FLOCK],
+                  [LOCK_OWNER_FCNTL] = fs->flock->n_held[LOCK_OWNER_FCNTL]},
         .waiting = flock_n_waiting(fs),
     };
 }
@@ -115,7 +115,7 @@ static void add_holds(struct fs *fs, struct buf *out)
     prometheus_labelled(&p, "kind", "flock", n.locks[LOCK_OWNER_FLOCK]);
     prometheus_labelled(&p, "kind", "fcntl", n.locks[LOCK_OWNER_FCNTL]);
     prometheus_single(out, "holdfast_mount_rate_limited_total", "counter",
-                      "Lock requests delayed or refused by rate=.", fs->stats.n_rate_limited);
+                      "Lock requests delayed or refused by rate=.", fs->fuse.stats.n_rate_limited);
     prometheus_single(out, "holdfast_mount_waiters", "gauge",
                       "Blocking lock calls that are waiting.", n.waiting);
     p = prometheus_begin(out, "holdfast_mount_lost_holds_total", "counter",
@@ -153,8 +153,8 @@ void control_metrics(struct fs *fs, bool with_totals, struct buf *out)
 {
     struct client_info info = client_info(fs->client);
     add_info(fs, out);
-    add_operations(&fs->stats, out);
-    add_try_flock_errors(&fs->stats, out);
+    add_operations(&fs->fuse.stats, out);
+    add_try_flock_errors(&fs->fuse.stats, out);
     client_metrics(fs->client, out);
     add_session(fs->control, &info, out);
     if (!with_totals)

@@ -18,9 +18,9 @@ static bool is_stalled_reader(const struct control *control, uint64_t fh)
 void mount_users_sample(void *arg)
 {
     struct fs *fs = arg;
-    if (fs->user_calls == NULL)
+    if (fs->fuse.user_calls == NULL)
         return;
-    const UT_hash_table *table = fs->user_calls->hh.tbl;
+    const UT_hash_table *table = fs->fuse.user_calls->hh.tbl;
     const struct user_call *c = ELMT_FROM_HH(table, table->tail);
     for (unsigned i = 0; c != NULL && i < SAMPLED_MAX; c = c->hh.prev, i++) {
         if (c->opens)

@@ -191,8 +191,8 @@ static void status_text(struct text_request *a, const Hf__Status *status)
     line_u64(out, "commands_pending", info.n_pending);
     add_job_options(fs->options, &info, out);
     line_text(out, "reader_refusal", job_obstacle_name(a->obstacle));
-    line_text(out, "last_refusal", job_obstacle_name(fs->refusals.last));
-    line_u64(out, "refusals", fs->refusals.n);
+    line_text(out, "last_refusal", job_obstacle_name(fs->files->refusals.last));
+    line_u64(out, "refusals", fs->files->refusals.n);
 }
 
 static void status_done(struct text_request *a, const Hf__Status *status)

@@ -137,7 +137,7 @@ static void daemon_stop(struct daemon *d)
         endpoint_close(d->endpoint, NULL, NULL);
     d->endpoint = NULL;
     proxy_close(d->proxy);
-    stopping_finish(&d->fs.stopping);
+    stopping_finish(&d->fs.jobs.stopping);
     if (d->client == NULL)
         on_client_closed(d);
     else if (d->shutdown.has_survivors && !d->channel.keeps_mount)
@@ -153,7 +153,7 @@ void daemon_exit_mounted(struct daemon *d, int status)
     d->fs.closed = true;
     lock_lost_close(&d->fs);
     daemon_link_stopping(d->config->inherited->link);
-    stopping_finish(&d->fs.stopping);
+    stopping_finish(&d->fs.jobs.stopping);
     exit(status);
 }
 
@@ -162,7 +162,7 @@ static void on_jobs_ended(void *arg)
     struct daemon *d = arg;
     d->channel.keeps_mount = !has_supervisor(d);
     /* With `noprotect`, nothing has waited for the jobs, so their locks must expire. */
-    d->shutdown.has_survivors |= d->channel.keeps_mount && d->fs.ending == LOSS_NONE;
+    d->shutdown.has_survivors |= d->channel.keeps_mount && d->fs.jobs.ending == LOSS_NONE;
     daemon_stop(d);
 }
 
@@ -187,7 +187,7 @@ static void on_signal(void *arg, int number)
 void daemon_on_unmounted(void *arg)
 {
     struct daemon *d = arg;
-    if (d->fs.locks_stay_local) {
+    if (d->fs.fuse.locks_stay_local) {
         daemon_fail(
             d,
             "cannot mount %s: this kernel or sandbox does not forward flock and fcntl requests, "

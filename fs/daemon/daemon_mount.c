@@ -1,4 +1,5 @@
 /* Creates the FUSE mount, or resumes that of a previous daemon. */
+#include "fs/cache/state.h"
 #include "fs/daemon/daemon_internal.h"
 #include "fs/daemon/fuse_session.h"
 #include "fs/daemon/heartbeat.h"
@@ -66,7 +67,7 @@ static void on_mount_usable(void *arg)
                                        .fatal = d->config->inherited->fatal,
                                        .on_session = on_proxy_session,
                                        .arg = d};
-    if (d->fs.locks_stay_local)
+    if (d->fs.fuse.locks_stay_local)
         return; /* The FUSE session has exited, and daemon_on_unmounted() reports the failure. */
     memcpy(d->fs.tls_periods, tls_context_periods(d->tls), sizeof d->fs.tls_periods);
     if (d->fs.mount_state.device == 0)
@@ -79,7 +80,7 @@ static void on_mount_usable(void *arg)
     heartbeat_start(&d->heartbeat, d->config->inherited->link, &d->fs, d->proxy,
                     d->config->inherited->n_crashes > 0);
     d->channel.heartbeat = &d->heartbeat;
-    d->fs.on_deadline = on_deadline;
+    d->fs.driver.on_deadline = on_deadline;
     if (daemon_is_restarted(d))
         LOG_INFO("mount resumed", "dir=%s restarts=%u", log_quote(bytes_str(d->config->dir)),
                  d->fs.mount_state.n_restarts);
@@ -96,8 +97,8 @@ void daemon_mount(struct daemon *d)
     char *message = NULL;
     (void)uv_timer_stop(&d->retry); /* Never fails. */
     d->fs.dir = d->config->dir;
-    d->fs.on_wake = daemon_on_wake;
-    d->fs.arg = d;
+    d->fs.driver.on_wake = daemon_on_wake;
+    d->fs.driver.arg = d;
     if (fuse_channel_open(&d->channel, &d->fs, d->config->dir,
                           (struct channel_owner){on_mount_usable, daemon_on_unmounted, d},
                           &message) == 0) {
@@ -132,9 +133,9 @@ static enum replay_isolation isolation_of(const struct inheritance *i)
 void daemon_adopt(struct daemon *d)
 {
     d->fs.dir = d->config->dir;
-    d->fs.on_wake = daemon_on_wake;
-    d->fs.arg = d;
-    d->fs.root_stale = true;
+    d->fs.driver.on_wake = daemon_on_wake;
+    d->fs.driver.arg = d;
+    d->fs.cache->root_stale = true;
     d->had_session = true;
     /* systemd may have started another version, which has not checked the saved state. */
     int r = saved_check_compat(d->fs.saved.records);

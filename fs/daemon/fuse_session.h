@@ -34,10 +34,10 @@ struct fuse_channel {
     uv_prepare_t before_wait; /* Commits state and writes replies before the loop blocks. */
     uint64_t n_turns;         /* Number of loop iterations. */
     uint64_t read_turn;       /* The last iteration in which /dev/fuse was readable. */
-    /* Grows by 1 for each request that is read, and passes all goals of fs.take_requests() when the
+    /* Grows by 1 for each request that is read, and passes all goals of fs.driver.take_requests() when the
      * kernel's queue is found empty. */
     uint64_t position;
-    uint64_t taking_ns; /* Time spent in fs.take_requests() in this iteration. */
+    uint64_t taking_ns; /* Time spent in fs.driver.take_requests() in this iteration. */
     bool keeps_mount;   /* Closing leaves a dead mount, which hides the local directory. */
     bool mounted;
     bool greeting; /* The saved FUSE_INIT request is being replayed to libfuse. */

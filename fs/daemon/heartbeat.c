@@ -37,7 +37,7 @@ static uint64_t next_deadline_boot_ns(const struct heartbeat *h, uint64_t now_bo
 static void on_timer(uv_timer_t *timer)
 {
     struct heartbeat *h = timer->data;
-    stopping_sync(&h->fs->stopping);
+    stopping_sync(&h->fs->jobs.stopping);
     heartbeat_send(h);
 }
 
@@ -54,7 +54,7 @@ void heartbeat_send(struct heartbeat *h)
     daemon_link_heartbeat(
         h->link, timeout_ms,
         earlier(stop_plan_applies(h->fs->options, true) ? h->deadline_boot_ns : STOP_NEVER,
-                stopping_deadline_boot_ns(&h->fs->stopping)));
+                stopping_deadline_boot_ns(&h->fs->jobs.stopping)));
     (void)uv_timer_start(&h->timer, on_timer, timeout_ms / WATCHDOG_CHECKS, 0); /* Never fails. */
 }
 

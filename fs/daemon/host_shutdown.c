@@ -19,7 +19,7 @@ static bool is_new(const struct host_shutdown *s, struct job_mark *mark, const c
 {
     bool was_evicted = mark->is_evicted;
     mark->is_evicted = true;
-    if (!was_evicted && s->fs->ending == LOSS_SHUTDOWN)
+    if (!was_evicted && s->fs->jobs.ending == LOSS_SHUTDOWN)
         LOG_WARN(MESSAGE(s, "ending the job that holds a lock"), "path=%s signal=%d",
                  log_quote(bytes_str(path)), s->plan.signal);
     return !was_evicted;
@@ -29,8 +29,8 @@ static bool is_new(const struct host_shutdown *s, struct job_mark *mark, const c
 static bool stop_jobs(const struct host_shutdown *s)
 {
     struct fs *fs = s->fs;
-    bool unmounts = fs->ending == LOSS_UNMOUNTED, is_held = false;
-    for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
+    bool unmounts = fs->jobs.ending == LOSS_UNMOUNTED, is_held = false;
+    for (const struct lock_file *f = fs->flock->lock_files; f != NULL; f = f->hh.next) {
         FOREACH_OWNER(l, f) {
             bool is_stopped = lock_owner_holds(l) && job_signal_applies(fs, NULL);
             is_held |= is_stopped;
@@ -38,7 +38,8 @@ static bool stop_jobs(const struct host_shutdown *s)
                 continue;
             job_signal_lock(l, s->plan);
             if (unmounts && !l->lost)
-                loss_log_lock(bytes_str(l->path), l->token, l->process.pid, loss_cause(fs->ending));
+                loss_log_lock(bytes_str(l->path), l->token, l->process.pid,
+                              loss_cause(fs->jobs.ending));
         }
     }
     for (struct lease *h = fs->leases.by_token; h != NULL; h = h->hh.next) {
@@ -49,18 +50,19 @@ static bool stop_jobs(const struct host_shutdown *s)
         job_signal_lease(fs, h, s->plan);
         if (unmounts)
             loss_log_lease(bytes_str(h->at->path), h->token,
-                           h->n_successors > 0 ? h->successors[0].pid : 0, loss_cause(fs->ending));
+                           h->n_successors > 0 ? h->successors[0].pid : 0,
+                           loss_cause(fs->jobs.ending));
     }
     /* While the kernel reports closes, a lock proves that its job exists. */
-    return fs->stopping.members != NULL ||
-           (is_held && poll(&(struct pollfd){.fd = fs->fuse_fd}, 1, 0) == 0);
+    return fs->jobs.stopping.members != NULL ||
+           (is_held && poll(&(struct pollfd){.fd = fs->fuse.fd}, 1, 0) == 0);
 }
 
 static void stop_run(void *arg, uint32_t pid, uint32_t uid)
 {
     struct host_shutdown *s = arg;
     struct process_id run = process_of_thread(s->fs->processes, pid);
-    if (stopping_terminate_run(&s->fs->stopping, run, uid, s->plan))
+    if (stopping_terminate_run(&s->fs->jobs.stopping, run, uid, s->plan))
         LOG_WARN(MESSAGE(s, "ending a client of the mount's socket"), "pid=%u", pid);
     if (pid != 0 && clock_boot_ns(clock_system()) >= s->plan.kill_boot_ns)
         stopping_kill_run_job(pid, uid);
@@ -71,7 +73,7 @@ static void on_timer(uv_timer_t *timer)
     struct host_shutdown *s = timer->data;
     uint64_t begin_ms = uv_now(timer->loop);
     s->has_survivors = !s->fs->closed && stop_jobs(s);
-    bool has_runs = !s->fs->closed && s->fs->ending == LOSS_SHUTDOWN &&
+    bool has_runs = !s->fs->closed && s->fs->jobs.ending == LOSS_SHUTDOWN &&
                     proxy_each_session(s->proxy, stop_run, s);
     if ((s->has_survivors || has_runs) &&
         clock_boot_ns(clock_system()) < s->plan.kill_boot_ns + KILL_MS * NS_PER_MS) {
@@ -103,7 +105,7 @@ static void on_query(uv_work_t *work, int status)
     /* A container cannot ask systemd.  Without a successor, it stops because its host is being removed. */
     bool is_last_container = fs->options->take_over && fs->options->grace_ms != 0;
     struct stop_cause cause = {.reason = s->state == SYSTEM_STOPPING || is_last_container ||
-                                                 fs->stopping.journal->has_no_successor
+                                                 fs->jobs.stopping.journal->has_no_successor
                                              ? LOSS_SHUTDOWN
                                              : LOSS_UNMOUNTED,
                                .grace_ms = fs->options->grace_ms};
@@ -116,7 +118,7 @@ static void on_query(uv_work_t *work, int status)
         s->done(s->arg);
         return;
     }
-    fs->ending = cause.reason;
+    fs->jobs.ending = cause.reason;
     s->plan = stop_plan(fs->options, cause,
                         cause.grace_ms != 0 ? clock_boot_ns(clock_system()) : s->begin_boot_ns);
     (void)uv_timer_init(fs->loop, &s->timer); /* Neither call can fail. */
@@ -135,8 +137,8 @@ void host_shutdown_begin(struct host_shutdown *s,
         .fs = fs, .proxy = proxy, .state = SYSTEM_RUNNING, .done = done, .arg = arg};
     s->begin_boot_ns = clock_boot_ns(clock_system());
     s->query.data = s->timer.data = s;
-    bool has_jobs = fs->lock_files != NULL || fs->leases.n_live > 0 ||
-                    fs->stopping.members != NULL || proxy_each_session(proxy, NULL, NULL);
+    bool has_jobs = fs->flock->lock_files != NULL || fs->leases.n_live > 0 ||
+                    fs->jobs.stopping.members != NULL || proxy_each_session(proxy, NULL, NULL);
     if (!has_jobs)
         done(arg);
     else if (!system_has_systemd())

@@ -88,7 +88,7 @@ static void note_blocked(void *arg, pid_t thread, bool awaits_reply)
     const struct searched_loss *loss = arg;
     struct fence_state *s = loss->fs->fences;
     /* Before the daemon serves, the request may be one that its predecessor has read. */
-    bool is_unconfirmed = awaits_reply && loss->fs->has_device;
+    bool is_unconfirmed = awaits_reply && loss->fs->fuse.has_device;
     s->has_unconfirmed |= is_unconfirmed;
     if (s->n_blocked == THREADS_MAX)
         memmove(s->blocked, s->blocked + 1, --s->n_blocked * sizeof s->blocked[0]);
@@ -97,7 +97,7 @@ static void note_blocked(void *arg, pid_t thread, bool awaits_reply)
 
 static int served_fd(const struct fs *fs)
 {
-    return fs->has_device ? fs->fuse_fd : -1;
+    return fs->fuse.has_device ? fs->fuse.fd : -1;
 }
 
 static void continue_search(const struct fs *fs, struct recent_loss *loss, unsigned *budget)
@@ -124,7 +124,7 @@ static void begin_search(const struct fs *fs)
     struct recent_loss *loss = &s->losses[0];
     /* Without a request in progress, the kernel has locked no inode. */
     if (fs->closed || loss->holder.pid == 0 ||
-        (fs->request_ids == NULL && !blocked_threads_has_unread(served_fd(fs))))
+        (fs->fuse.request_ids == NULL && !blocked_threads_has_unread(served_fd(fs))))
         return;
     for (unsigned i = 1; i < LOSSES_MAX && s->n_searches > 0; i++) {
         if (s->losses[i].uid == loss->uid && process_equal(s->losses[i].holder, loss->holder))
@@ -169,13 +169,14 @@ void fence_note_loss(const struct lock_owner *l, struct process_id holder)
 {
     struct fs *fs = l->file->fs;
     struct fence_state *s = fs->fences;
-    if (fs->current.unique > fs->newest_unique) /* The rate limit may be delaying that request. */
-        fs->newest_unique = fs->current.unique;
+    if (fs->fuse.current.unique >
+        fs->fuse.newest_unique) /* The rate limit may be delaying that request. */
+        fs->fuse.newest_unique = fs->fuse.current.unique;
     mount_state_note_loss(fs);
     if (s->loss_ms != uv_now(fs->loop))
         s->loss_budget = TURN_STEPS;
     /* A session loses many locks at once, for which one search of /proc per holder is enough. */
-    if (s->loss_ms != uv_now(fs->loop) || s->losses[0].unique != fs->newest_unique)
+    if (s->loss_ms != uv_now(fs->loop) || s->losses[0].unique != fs->fuse.newest_unique)
         s->n_simultaneous = 0;
     for (unsigned i = 0; i < s->n_simultaneous && i < LOSSES_MAX; i++) {
         if (s->losses[i].uid == l->uid && process_equal(s->losses[i].holder, holder))
@@ -185,7 +186,7 @@ void fence_note_loss(const struct lock_owner *l, struct process_id holder)
         s->forgotten_unique = s->losses[LOSSES_MAX - 1].unique;
     end_search(s, &s->losses[LOSSES_MAX - 1]);
     memmove(s->losses + 1, s->losses, (LOSSES_MAX - 1) * sizeof s->losses[0]);
-    s->losses[0] = (struct recent_loss){fs->newest_unique, holder, l->uid, NULL};
+    s->losses[0] = (struct recent_loss){fs->fuse.newest_unique, holder, l->uid, NULL};
     s->loss_ms = uv_now(fs->loop);
     s->n_simultaneous++;
     begin_search(fs);
@@ -199,7 +200,7 @@ void fence_note_request(struct fs *fs, pid_t thread, uid_t uid)
         note_unsearched(fs, thread, uid);
     if (!s->has_unconfirmed)
         return;
-    s->has_unconfirmed = blocked_threads_has_unread(fs->fuse_fd);
+    s->has_unconfirmed = blocked_threads_has_unread(fs->fuse.fd);
     for (unsigned i = 0; i < s->n_blocked; i++) {
         s->blocked[i].is_unconfirmed &= s->blocked[i].thread != thread;
         if (s->has_unconfirmed || !s->blocked[i].is_unconfirmed)
@@ -299,7 +300,8 @@ static bool is_fence(const struct lock_owner *l)
 /* Return the next owner whose lost lock still refuses changes, or the first if `after` is NULL. */
 static struct lock_owner *next_lost(const struct fs *fs, const struct lock_owner *after)
 {
-    struct lock_owner *l = after != NULL ? LIST_NEXT(after, in_lost) : LIST_FIRST(&fs->lost_owners);
+    struct lock_owner *l =
+        after != NULL ? LIST_NEXT(after, in_lost) : LIST_FIRST(&fs->flock->lost_owners);
     while (l != NULL && !is_fence(l))
         l = LIST_NEXT(l, in_lost);
     return l;
@@ -414,7 +416,7 @@ static bool list_if_relied_on(void *arg, const struct lock_owner *l)
 static bool list_all_locks(struct caller *c, struct fence_list *list)
 {
     struct fs *fs = c->request->fs;
-    return fs->lock_files == NULL ||
+    return fs->flock->lock_files == NULL ||
            owner_index_visit(fs, lineage_of(c), SEARCH_MAX, list_if_relied_on,
                              &(struct fence_listing){c, list});
 }
@@ -459,7 +461,7 @@ static int list_fences(struct fuse_request *r, const Hf__Command *change, struct
     if (l != NULL && !l->lost)
         return list_lock(list, l);
     /* A former holder may create the file again in order to lock it. */
-    bool may_be_locked = fs->lock_files != NULL && (change->flags & LOCK_F_CREATE) == 0;
+    bool may_be_locked = fs->flock->lock_files != NULL && (change->flags & LOCK_F_CREATE) == 0;
     bool is_complete = true;
     for (size_t i = 0; may_be_locked && i < change->n_paths; i++) {
         l = lock_on_file(&c, change, i);
@@ -485,7 +487,7 @@ int fence_change(struct fuse_request *r, Hf__Command *change, struct fence_list 
     int status = list_fences(r, change, list);
     forget_blocked(r->fs->fences, r->caller.pid);
     /* The result of a replayed request may have been lost with the session. */
-    if (fuse_request_saw_loss(r) && r->unique <= r->fs->replayed_unique)
+    if (fuse_request_saw_loss(r) && r->unique <= r->fs->fuse.replayed_unique)
         return -EAGAIN;
     /* Without a list, the change relies on all locks of the mount. */
     r->is_fenced &= status > 0;

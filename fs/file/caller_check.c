@@ -26,8 +26,8 @@ bool caller_is_refused(struct fs *fs, const struct fuse_ctx *caller)
     enum job_obstacle obstacle = caller_obstacle(fs, caller);
     if (obstacle == OBSTACLE_NONE)
         return false;
-    fs->refusals.n++;
-    fs->refusals.last = obstacle;
+    fs->files->refusals.n++;
+    fs->files->refusals.last = obstacle;
     LOG_WARN_LIMITED("lock refused: the mount could not stop the caller after a loss",
                      "uid=%u pid=%d cause=%s why=\"%s, or mount with noprotect to stop no job\"",
                      caller->uid, caller->pid, job_obstacle_name(obstacle), remedies[obstacle]);

@@ -8,6 +8,7 @@
 #define HOLDFAST_FS_FILE_CALLER_CHECK_H
 
 #include "fs/core/fs.h"
+#include "fs/file/state.h"
 
 /* Return why the mount would refuse a lock to the caller. */
 enum job_obstacle caller_obstacle(struct fs *fs, const struct fuse_ctx *caller);

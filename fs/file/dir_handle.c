@@ -55,7 +55,7 @@ struct dir_handle *dir_handle_new(struct fs *fs, uint64_t number, struct inode *
     inode_ref(inode);
     user_charge_begin(&d->charge, &fs->usages, uid, USER_OBJECT_OPEN);
     listing_init(&d->listing, &fs->saved, &d->saved, &d->charge);
-    HASH_ADD(hh, fs->dir_handles, number, sizeof d->number, d);
+    HASH_ADD(hh, fs->files->dir_handles, number, sizeof d->number, d);
     saved_begin(&fs->saved, &d->saved, &type, 0);
     return d;
 }
@@ -71,7 +71,7 @@ void dir_handle_unref(struct fs *fs, struct dir_handle *d)
     assert(d->n_refs > 0);
     if (--d->n_refs > 0)
         return;
-    HASH_DEL(fs->dir_handles, d);
+    HASH_DEL(fs->files->dir_handles, d);
     saved_end(&fs->saved, &d->saved);
     listing_deinit(&d->listing);
     user_charge_end(&d->charge);
@@ -83,7 +83,7 @@ struct dir_handle *dir_handle_of(fuse_req_t req, const struct fuse_file_info *fi
 {
     const struct fs *fs = fuse_req_userdata(req);
     struct dir_handle *d;
-    HASH_FIND(hh, fs->dir_handles, &fi->fh, sizeof fi->fh, d);
+    HASH_FIND(hh, fs->files->dir_handles, &fi->fh, sizeof fi->fh, d);
     if (d == NULL)
         (void)fs_reply_err(req, ESTALE); /* Fails only after unmount. */
     return d;
@@ -91,6 +91,6 @@ struct dir_handle *dir_handle_of(fuse_req_t req, const struct fuse_file_info *fi
 
 void dir_handle_free_all(struct fs *fs)
 {
-    while (fs->dir_handles != NULL)
-        dir_handle_unref(fs, fs->dir_handles);
+    while (fs->files->dir_handles != NULL)
+        dir_handle_unref(fs, fs->files->dir_handles);
 }

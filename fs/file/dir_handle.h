@@ -4,6 +4,7 @@
 
 #include "fs/core/fs.h"
 #include "fs/file/listing.h"
+#include "fs/file/state.h"
 
 struct dir_handle {
     struct saved saved;  /* Must be first: pack() casts it to the handle. */
@@ -12,7 +13,7 @@ struct dir_handle {
     struct inode *inode; /* Holds a reference. */
     struct user_charge charge;
     struct listing listing;
-    UT_hash_handle hh; /* In fs.dir_handles. */
+    UT_hash_handle hh; /* In fs.files->dir_handles. */
 };
 
 /* Create a directory handle with one reference.

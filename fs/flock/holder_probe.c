@@ -15,7 +15,7 @@
  * requests. */
 struct pending_probe {
     struct pending_probe *next;
-    uint64_t goal; /* See fs.take_requests. */
+    uint64_t goal; /* See fs.driver.take_requests. */
     uint32_t kind;
     char *path;
     char *owner;
@@ -47,7 +47,7 @@ static void respond(struct fs *fs, const struct pending_probe *p)
 
 static bool is_mounted(const struct fs *fs)
 {
-    return !fs->closed && fs->take_requests != NULL;
+    return !fs->closed && fs->driver.take_requests != NULL;
 }
 
 static void complete(struct fs *fs, void *arg)
@@ -65,7 +65,8 @@ static void complete(struct fs *fs, void *arg)
 static bool finish(struct fs *fs, struct pending_probe **at)
 {
     struct pending_probe *p = *at;
-    if (is_mounted(fs) && !fs->take_requests(fs->take_arg, &p->goal)) /* close(2) queues RELEASE. */
+    if (is_mounted(fs) &&
+        !fs->driver.take_requests(fs->driver.take_arg, &p->goal)) /* close(2) queues RELEASE. */
         return false;
     *at = p->next;
     if (!interrupted_grant_await(fs, bytes_str(p->owner), complete, p))
@@ -76,15 +77,15 @@ static bool finish(struct fs *fs, struct pending_probe **at)
 void holder_probe_respond(struct fs *fs, const Hf__Event *event)
 {
     struct pending_probe *p = xmalloc(sizeof *p);
-    *p = (struct pending_probe){fs->pending_probes, 0, event->kind, pack_text(event->path),
+    *p = (struct pending_probe){fs->flock->pending_probes, 0, event->kind, pack_text(event->path),
                                 pack_text(event->owner)};
-    fs->pending_probes = p;
-    (void)finish(fs, &fs->pending_probes);
+    fs->flock->pending_probes = p;
+    (void)finish(fs, &fs->flock->pending_probes);
 }
 
 void holder_probe_resume(struct fs *fs)
 {
-    for (struct pending_probe **at = &fs->pending_probes; *at != NULL;) {
+    for (struct pending_probe **at = &fs->flock->pending_probes; *at != NULL;) {
         if (!finish(fs, at))
             at = &(*at)->next;
     }

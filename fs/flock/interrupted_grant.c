@@ -65,7 +65,7 @@ bool interrupted_grant_await(struct fs *fs,
     *rival = (struct grant_rival){
         .fs = fs, .on_settled = on_settled, .arg = arg, .timer = {.cb = on_timer, .arg = rival}};
     buf_add(&rival->holder, holder.data, holder.size);
-    LIST_INSERT_HEAD(&fs->grant_rivals, rival, link);
+    LIST_INSERT_HEAD(&fs->flock->grant_rivals, rival, link);
     schedule(rival);
     return true;
 }
@@ -73,7 +73,7 @@ bool interrupted_grant_await(struct fs *fs,
 void interrupted_grant_close(struct fs *fs)
 {
     struct grant_rival *rival, *next;
-    LIST_FOREACH_SAFE(rival, &fs->grant_rivals, link, next) {
+    LIST_FOREACH_SAFE(rival, &fs->flock->grant_rivals, link, next) {
         settle(rival);
     }
 }

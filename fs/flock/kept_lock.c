@@ -19,7 +19,7 @@ static bool is_requested(const struct lock_owner *kept, const struct lock_reques
     if (!byte_ranges_any(&kept->ranges, r->want.start, r->want.end) ||
         !is_on_same_file(kept, r->lock_owner))
         return false;
-    struct stopping *s = &kept->file->fs->stopping;
+    struct stopping *s = &kept->file->fs->jobs.stopping;
     /* A holder that has left the job can finish its cleanup, but must wait to start over. */
     if (stopping_has_left(s, r->process.pid))
         return !kept->lost && process_equal(kept->process, r->process);
@@ -67,7 +67,8 @@ static void take_over(struct lock_owner *kept, struct lock_request *r)
 
 static struct lock_owner *find_kept(const struct lock_request *r)
 {
-    for (const struct lock_file *f = lock_request_fs(r)->lock_files; f != NULL; f = f->hh.next) {
+    for (const struct lock_file *f = lock_request_fs(r)->flock->lock_files; f != NULL;
+         f = f->hh.next) {
         FOREACH_OWNER(kept, f) {
             if (is_requested(kept, r))
                 return kept;
@@ -79,7 +80,7 @@ static struct lock_owner *find_kept(const struct lock_request *r)
 void kept_lock_on_request(struct lock_request *r)
 {
     struct lock_owner *kept;
-    if (lock_request_fs(r)->stopping.members == NULL || lock_request_was_begun(r))
+    if (lock_request_fs(r)->jobs.stopping.members == NULL || lock_request_was_begun(r))
         return;
     while ((kept = find_kept(r)) != NULL) {
         if (can_take_over(kept, r)) {
@@ -93,7 +94,7 @@ void kept_lock_on_request(struct lock_request *r)
 void kept_lock_on_close(const struct lock_owner *kept)
 {
     struct lock_request *r;
-    LIST_FOREACH(r, &kept->file->fs->lock_requests, in_fs) {
+    LIST_FOREACH(r, &kept->file->fs->flock->lock_requests, in_fs) {
         struct lock_owner *l = r->lock_owner;
         bool is_queued = r->sent && l->handle != NULL && l->handle != kept->handle;
         if (is_queued && flock_only_waits(l) && is_requested(kept, r)) {

@@ -25,10 +25,10 @@ struct lock_file *lock_file_find(const struct fs *fs, const struct target *targe
 {
     struct lock_file *f = NULL;
     char key[KEY_BYTES];
-    if (fs->lock_files == NULL)
+    if (fs->flock->lock_files == NULL)
         return NULL;
     size_t size = key_of(target, key);
-    HASH_FIND(hh, fs->lock_files, key, size, f);
+    HASH_FIND(hh, fs->flock->lock_files, key, size, f);
     return f;
 }
 
@@ -82,7 +82,7 @@ struct lock_file *lock_file_get(struct fs *fs, const struct target *target)
     f->fs = fs;
     f->inode = f->file_id == 0 ? name_inode(fs, target) : NULL;
     TAILQ_INIT(&f->retry);
-    HASH_ADD_KEYPTR(hh, fs->lock_files, f->key, size, f);
+    HASH_ADD_KEYPTR(hh, fs->flock->lock_files, f->key, size, f);
     return f;
 }
 
@@ -98,7 +98,7 @@ void lock_file_unref(struct lock_file *f)
         return;
     assert(LIST_EMPTY(&f->lock_owners) && LIST_EMPTY(&f->fcntl));
     assert(LIST_EMPTY(&f->releases) && TAILQ_EMPTY(&f->retry));
-    HASH_DEL(f->fs->lock_files, f);
+    HASH_DEL(f->fs->flock->lock_files, f);
     if (f->inode != NULL)
         inode_unref(&f->fs->inodes, f->inode);
     free(f->key);

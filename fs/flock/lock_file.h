@@ -4,6 +4,7 @@
 
 #include "fs/cluster/target.h"
 #include "fs/core/fs.h"
+#include "fs/flock/state.h"
 
 struct lock_request;
 TAILQ_HEAD(lock_request_list, lock_request);
@@ -13,7 +14,7 @@ struct lock_release {
     struct lock_file *file; /* Holds a reference. */
     /* The lock owner's identifying string if the whole file is released; otherwise NULL. Owned. */
     char *text;
-    UT_hash_handle hh; /* In fs.releases_by_text, if `text` is set. */
+    UT_hash_handle hh; /* In fs.flock->releases_by_text, if `text` is set. */
     LIST_ENTRY(lock_release) link;
 };
 LIST_HEAD(lock_release_list, lock_release);

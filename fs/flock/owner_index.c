@@ -53,13 +53,13 @@ static struct actor *get_actor(struct owner_index *x, struct process_id id)
 
 void owner_index_add(struct lock_owner *l)
 {
-    LIST_INSERT_HEAD(&l->file->fs->owner_index->unsorted, l, in_actor);
-    l->file->fs->owner_index->n_unsorted++;
+    LIST_INSERT_HEAD(&l->file->fs->flock->owner_index->unsorted, l, in_actor);
+    l->file->fs->flock->owner_index->n_unsorted++;
 }
 
 void owner_index_remove(struct lock_owner *l)
 {
-    struct owner_index *x = l->file->fs->owner_index;
+    struct owner_index *x = l->file->fs->flock->owner_index;
     struct actor *a = l->actor;
     LIST_REMOVE(l, in_actor);
     if (l->n_exited > 0)
@@ -114,7 +114,7 @@ static bool sort(struct owner_index *x, struct lock_owner *l, const struct linea
 void owner_index_update(struct lock_owner *l)
 {
     static const struct lineage no_caller;
-    struct owner_index *x = l->file->fs->owner_index;
+    struct owner_index *x = l->file->fs->flock->owner_index;
     owner_index_remove(l);
     owner_index_add(l);
     /* Sorting two owners for each new one also clears the backlog. */
@@ -129,7 +129,7 @@ bool owner_index_visit(struct fs *fs,
                        bool (*visit)(void *arg, const struct lock_owner *l),
                        void *arg)
 {
-    struct owner_index *x = fs->owner_index;
+    struct owner_index *x = fs->flock->owner_index;
     struct lock_owner *l, *next;
     unsort_exited(x);
     LIST_FOREACH_SAFE(l, &x->unsorted, in_actor, next) {

@@ -54,7 +54,7 @@ static void consider(struct search *s,
 
 static void search_lock_owners(struct search *s)
 {
-    const struct lock_file *f = s->fs->lock_files;
+    const struct lock_file *f = s->fs->flock->lock_files;
     f = f != NULL ? ELMT_FROM_HH(f->hh.tbl, f->hh.tbl->tail) : NULL;
     for (unsigned n = 0; f != NULL && n < SEARCH_MAX; f = f->hh.prev, n++) {
         /* Skip the requested lock, which may have many waiters. */

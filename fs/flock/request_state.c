@@ -102,7 +102,7 @@ static void check_owner(const struct lock_owner *l)
 void flock_check_requests(const struct fs *fs)
 {
     const struct lock_request *r;
-    LIST_FOREACH(r, &fs->lock_requests, in_fs) {
+    LIST_FOREACH(r, &fs->flock->lock_requests, in_fs) {
         check_step(r);
         check_caller(r);
         check_grant(r);

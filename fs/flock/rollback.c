@@ -104,14 +104,14 @@ static bool may_undo(const struct lock_owner *l)
 
 void flock_resume_rollbacks(struct fs *fs)
 {
-    struct lock_request *r = LIST_FIRST(&fs->lock_requests);
+    struct lock_request *r = LIST_FIRST(&fs->flock->lock_requests);
     while (r != NULL) {
         if (r->step != STEP_UNDO || r->n_undo > 0 || !may_undo(r->lock_owner)) {
             r = LIST_NEXT(r, in_fs);
             continue;
         }
         send_undo(r); /* May free any request of the owner. */
-        r = LIST_FIRST(&fs->lock_requests);
+        r = LIST_FIRST(&fs->flock->lock_requests);
     }
 }
 

@@ -69,7 +69,7 @@ static bool tree_contains(struct bytes tree_lock, const struct buf *path)
 
 static void check_free(struct tree_check *c)
 {
-    c->fs->n_tree_checks--;
+    c->fs->flock->n_tree_checks--;
     buf_deinit(&c->path);
     free(c);
 }
@@ -102,7 +102,7 @@ void tree_deadlock_check(const struct fuse_request *request,
         .exclusive = exclusive,
         .on_deadlock = on_deadlock,
     };
-    fs->n_tree_checks++;
+    fs->flock->n_tree_checks++;
     buf_add(&c->path, path, strlen(path));
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__SHOW;

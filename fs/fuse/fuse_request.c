@@ -81,12 +81,12 @@ void fuse_request_init(struct fuse_request *r,
     r->walk = timed_out_walk_state(r);
     r->on_interrupt = on_interrupt;
     r->until_mono_ns = clock_mono_ns(clock_system()) + r->fs->options->timeout_ms * NS_PER_MS;
-    if (r->unique == r->fs->current.handed_over.unique && r->unique != 0)
-        r->until_mono_ns = r->fs->current.handed_over.until_mono_ns;
-    if (r->unique > r->fs->newest_unique)
-        r->fs->newest_unique = r->unique;
+    if (r->unique == r->fs->fuse.current.handed_over.unique && r->unique != 0)
+        r->until_mono_ns = r->fs->fuse.current.handed_over.until_mono_ns;
+    if (r->unique > r->fs->fuse.newest_unique)
+        r->fs->fuse.newest_unique = r->unique;
     if (r->fs->pending_commands != NULL)
-        r->fs->replayed_unique = r->fs->newest_unique;
+        r->fs->fuse.replayed_unique = r->fs->fuse.newest_unique;
     fuse_req_interrupt_func(request, on_fuse_interrupt, r);
 }
 
@@ -125,7 +125,7 @@ fuse_req_t fuse_request_take(struct fuse_request *r)
 
 fuse_req_t fuse_request_hand_over(struct fuse_request *r)
 {
-    struct current_request *current = &r->fs->current;
+    struct current_request *current = &r->fs->fuse.current;
     current->unique = current->handed_over.unique = r->unique;
     current->handed_over.until_mono_ns = r->until_mono_ns;
     return fuse_request_take(r);
@@ -143,7 +143,7 @@ void fuse_request_reply_errno(struct fuse_request *r, int error)
 void fuse_request_set_grant(const struct fuse_request *r, struct reply_grant grant)
 {
     assert(r->req == NULL);
-    struct queued_reply *reply = outbox_find(&r->fs->outbox, r->unique);
+    struct queued_reply *reply = outbox_find(&r->fs->fuse.outbox, r->unique);
     if (reply != NULL)
         reply->grant = grant;
 }

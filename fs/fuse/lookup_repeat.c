@@ -10,7 +10,7 @@
 
 static struct timed_out_lookup *slot_of(struct fs *fs, uint32_t thread)
 {
-    return &fs->lookup_repeat.slots[thread % LOOKUP_REPEAT_THREADS];
+    return &fs->fuse.lookup_repeat.slots[thread % LOOKUP_REPEAT_THREADS];
 }
 
 /* Record that the kernel drops the cached name `path` of a file or directory after a timeout.

@@ -9,7 +9,7 @@
 
 int outbox_add(struct fs *fs, const struct iovec *parts, int n)
 {
-    struct outbox *o = &fs->outbox;
+    struct outbox *o = &fs->fuse.outbox;
     const struct fuse_out_header *head = parts[0].iov_base;
     if (head->unique == o->unanswered)
         o->unanswered = 0;

@@ -11,7 +11,7 @@ struct request_progress {
     struct saved saved; /* Must be first. */
     uint64_t unique;    /* FUSE request ID; the hash key. */
     uint64_t what;
-    UT_hash_handle hh; /* In fs.request_progress. */
+    UT_hash_handle hh; /* In fs.fuse.request_progress. */
 };
 
 static void pack(const struct saved *s, struct buf *out)
@@ -28,8 +28,8 @@ static const struct saved_type type = {.kind = SAVED_REQUEST_PROGRESS, .pack = p
 static struct request_progress *find(const struct fs *fs, uint64_t unique)
 {
     struct request_progress *h = NULL;
-    if (fs->request_progress != NULL)
-        HASH_FIND(hh, fs->request_progress, &unique, sizeof unique, h);
+    if (fs->fuse.request_progress != NULL)
+        HASH_FIND(hh, fs->fuse.request_progress, &unique, sizeof unique, h);
     return h;
 }
 
@@ -38,7 +38,7 @@ static void add(struct fs *fs, uint64_t unique, uint64_t what, uint64_t place)
     struct request_progress *h = xcalloc(1, sizeof *h);
     h->unique = unique;
     h->what = what;
-    HASH_ADD(hh, fs->request_progress, unique, sizeof h->unique, h);
+    HASH_ADD(hh, fs->fuse.request_progress, unique, sizeof h->unique, h);
     saved_begin(&fs->saved, &h->saved, &type, place);
 }
 
@@ -56,13 +56,13 @@ void request_progress_set(struct fs *fs, uint64_t unique, uint64_t what)
 uint64_t request_progress(const struct fs *fs)
 {
     const struct request_progress *h =
-        fs->pending_commands != NULL ? find(fs, fs->current.unique) : NULL;
+        fs->pending_commands != NULL ? find(fs, fs->fuse.current.unique) : NULL;
     return h != NULL ? h->what : 0;
 }
 
 static void drop(struct fs *fs, struct request_progress *h)
 {
-    HASH_DEL(fs->request_progress, h);
+    HASH_DEL(fs->fuse.request_progress, h);
     saved_end(&fs->saved, &h->saved);
     free(h);
 }
@@ -76,8 +76,8 @@ void request_progress_end(struct fs *fs, uint64_t unique)
 
 void request_progress_free(struct fs *fs)
 {
-    while (fs->request_progress != NULL)
-        drop(fs, fs->request_progress);
+    while (fs->fuse.request_progress != NULL)
+        drop(fs, fs->fuse.request_progress);
 }
 
 static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)

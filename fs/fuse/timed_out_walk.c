@@ -5,7 +5,7 @@
 
 static struct timed_out_walk *find_mark(const struct fuse_request *r)
 {
-    struct timed_out_walks *walks = &r->fs->timed_out_walks;
+    struct timed_out_walks *walks = &r->fs->fuse.timed_out_walks;
     for (unsigned i = 0; i < walks->n; i++) {
         if (walks->list[i].thread == (uint32_t)r->caller.pid)
             return &walks->list[i];
@@ -32,7 +32,7 @@ static void mark(const struct fuse_request *r)
     if (walk != NULL && r->walk == WALK_TIMED_OUT)
         return;
     if (walk == NULL)
-        walk = new_mark(&r->fs->timed_out_walks);
+        walk = new_mark(&r->fs->fuse.timed_out_walks);
     *walk = (struct timed_out_walk){(uint32_t)r->caller.pid, uv_now(r->fs->loop)};
 }
 
@@ -46,7 +46,7 @@ enum walk_state timed_out_walk_state(const struct fuse_request *r)
 
 void timed_out_walk_end(const struct fuse_request *r)
 {
-    struct timed_out_walks *walks = &r->fs->timed_out_walks;
+    struct timed_out_walks *walks = &r->fs->fuse.timed_out_walks;
     struct timed_out_walk *walk = find_mark(r);
     if (walk != NULL)
         *walk = walks->list[--walks->n];

@@ -12,7 +12,7 @@ static void count(struct fs *fs, uint32_t uid, enum user_measure measure)
 static struct user_call *call_find(const struct fs *fs, uint64_t unique)
 {
     struct user_call *c;
-    HASH_FIND(hh, fs->user_calls, &unique, sizeof unique, c);
+    HASH_FIND(hh, fs->fuse.user_calls, &unique, sizeof unique, c);
     return c;
 }
 
@@ -22,14 +22,14 @@ static void call_begin(struct fs *fs, const struct fuse_in_header *head, bool op
         return;
     struct user_call *c = xmalloc(sizeof *c);
     *c = (struct user_call){.unique = head->unique, .uid = head->uid, .opens = opens};
-    HASH_ADD(hh, fs->user_calls, unique, sizeof c->unique, c);
+    HASH_ADD(hh, fs->fuse.user_calls, unique, sizeof c->unique, c);
 }
 
 static void call_end(struct fs *fs, struct user_call *c)
 {
     if (c == NULL)
         return;
-    HASH_DEL(fs->user_calls, c);
+    HASH_DEL(fs->fuse.user_calls, c);
     free(c);
 }
 
@@ -95,7 +95,7 @@ void user_calls_on_reply(struct fs *fs, const struct iovec *parts, int n)
 
 void user_calls_deinit(struct fs *fs)
 {
-    while (fs->user_calls != NULL)
-        call_end(fs, fs->user_calls);
+    while (fs->fuse.user_calls != NULL)
+        call_end(fs, fs->fuse.user_calls);
     user_counts_deinit(&fs->user_counts);
 }

@@ -55,9 +55,9 @@ static bool has_lost_lock(const struct handle *h, uint32_t pid)
 static bool has_unclosed_lock(const struct fs *fs, uint32_t pid)
 {
     const struct handle *h;
-    LIST_FOREACH(h, &fs->handles, link) {
+    LIST_FOREACH(h, &fs->files->handles, link) {
         const struct open_trace *t =
-            has_lost_lock(h, pid) ? open_trace_find(&fs->traces, h->number) : NULL;
+            has_lost_lock(h, pid) ? open_trace_find(&fs->jobs.traces, h->number) : NULL;
         if (t != NULL && t->opener == pid && !open_trace_has_closer(t, pid))
             return true;
     }
@@ -70,11 +70,11 @@ static bool may_have_lost_lock(const struct fs *fs, struct descriptors *d)
     /* A process without descriptors is exiting or hidden. */
     if (!descriptors_read(d, &(long){DESCRIPTORS_MAX}) || d->n == 0)
         return true;
-    LIST_FOREACH(h, &fs->handles, link) {
+    LIST_FOREACH(h, &fs->files->handles, link) {
         struct file_identity file = handle_identity(h);
         size_t n_opens = has_lost_lock(h, d->pid) ? descriptors_count_opens(d, &file) : 0;
-        if (n_opens > 0 &&
-            !open_trace_excludes(open_trace_find(&fs->traces, h->number), d->pid, n_opens, true))
+        if (n_opens > 0 && !open_trace_excludes(open_trace_find(&fs->jobs.traces, h->number),
+                                                d->pid, n_opens, true))
             return true;
     }
     return false;
@@ -83,11 +83,11 @@ static bool may_have_lost_lock(const struct fs *fs, struct descriptors *d)
 /* The remaining members may work under the holder's other locks, so those still wait for the job. */
 static void mark_other_locks(struct fs *fs, uint32_t pid)
 {
-    for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
+    for (const struct lock_file *f = fs->flock->lock_files; f != NULL; f = f->hh.next) {
         FOREACH_OWNER(l, f) {
             if (l->ranges.n == 0 || !is_holder(fs, l->successors, l->n_successors, pid))
                 continue;
-            stopping_mark(&fs->stopping, &l->mark, pid);
+            stopping_mark(&fs->jobs.stopping, &l->mark, pid);
             lock_owner_changed(l);
         }
     }
@@ -97,7 +97,7 @@ static void mark_other_locks(struct fs *fs, uint32_t pid)
         struct lock_job job = lease_job_describe(h);
         if (job.keeper.pid != pid && !is_holder(fs, job.successors, job.n_successors, pid))
             continue;
-        stopping_mark(&fs->stopping, &h->job.mark, pid);
+        stopping_mark(&fs->jobs.stopping, &h->job.mark, pid);
         lease_changed(h);
     }
 }
@@ -106,14 +106,14 @@ void holder_leave_after_close(struct fs *fs, uint32_t pid)
 {
     struct descriptors d = {.pid = pid};
     uint64_t now_boot_ns = clock_boot_ns(clock_system());
-    if (pid == 0 || !stopping_may_leave(&fs->stopping, pid))
+    if (pid == 0 || !stopping_may_leave(&fs->jobs.stopping, pid))
         return;
     if (!has_unclosed_lock(fs, pid) && !may_have_lost_lock(fs, &d) &&
-        stopping_leave(&fs->stopping, pid, now_boot_ns)) {
+        stopping_leave(&fs->jobs.stopping, pid, now_boot_ns)) {
         mark_other_locks(fs, pid);
     } else if (revalidate_is_checking(fs)) {
-        id_list_add(&fs->leaving, pid);
-        pid_list_compact(&fs->leaving);
+        id_list_add(&fs->jobs.leaving, pid);
+        pid_list_compact(&fs->jobs.leaving);
     }
     free(d.list);
     free(d.unread.ids);
@@ -121,21 +121,21 @@ void holder_leave_after_close(struct fs *fs, uint32_t pid)
 
 void holder_leave_after_checks(struct fs *fs)
 {
-    while (fs->leaving.n > 0 && !fs->closed && !revalidate_is_checking(fs))
-        holder_leave_after_close(fs, fs->leaving.ids[--fs->leaving.n]);
+    while (fs->jobs.leaving.n > 0 && !fs->closed && !revalidate_is_checking(fs))
+        holder_leave_after_close(fs, fs->jobs.leaving.ids[--fs->jobs.leaving.n]);
 }
 
 static void mark_if_left(struct fs *fs, const struct process_id *successors, unsigned n)
 {
     for (unsigned i = 0; i < n; i++) {
-        if (stopping_has_left(&fs->stopping, successors[i].pid))
+        if (stopping_has_left(&fs->jobs.stopping, successors[i].pid))
             mark_other_locks(fs, successors[i].pid);
     }
 }
 
 void holder_leave_restored(struct fs *fs)
 {
-    for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
+    for (const struct lock_file *f = fs->flock->lock_files; f != NULL; f = f->hh.next) {
         FOREACH_OWNER(l, f)
             mark_if_left(fs, l->successors, l->n_successors);
     }
@@ -168,14 +168,14 @@ void holder_leave_on_unlock(fuse_req_t req,
     l = l != NULL ? l : replace_owner(req, h, owner, want);
     if (l == NULL || !flock_unlocks_all(l, want))
         return;
-    struct open_trace *t = open_trace_find(&l->file->fs->traces, l->handle->number);
+    struct open_trace *t = open_trace_find(&l->file->fs->jobs.traces, l->handle->number);
     if (t != NULL) {
         t->is_in_use = true;
         handle_changed(l->handle);
     }
     l->is_unlocked = true;
     lock_owner_changed(l);
-    stopping_cancel(&l->file->fs->stopping, l->handle->number, l->process);
+    stopping_cancel(&l->file->fs->jobs.stopping, l->handle->number, l->process);
     stop_confirm_check(h->fs);
     /* The holder can be an ancestor, as after `flock 9` in a shell. */
     for (unsigned i = 0; i < l->n_successors; i++)

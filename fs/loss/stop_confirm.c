@@ -92,7 +92,7 @@ static bool add(struct fs *fs, const struct broken_lock *lock, struct bytes owne
     b->fs = fs;
     b->target = target_copy(&lock->target);
     if (place == 0)
-        (void)stopping_unmark(&fs->stopping, &b->mark);
+        (void)stopping_unmark(&fs->jobs.stopping, &b->mark);
     LIST_INSERT_HEAD(&c->all, b, link);
     if (owner.size > 0) {
         b->owner = pack_text(pack_binary(owner));
@@ -188,7 +188,7 @@ void stop_confirm_add_lease(struct fs *fs, const struct lease_effect *loss, bool
                             .mark = h->job.mark,
                             .evidence = was_reached ? EVIDENCE_PRESENT : EVIDENCE_LEASE};
     LIST_FOREACH(l, &h->lockers, in_lease) /* Their jobs also work under the lease. */
-        stopping_mark(&fs->stopping, &b.mark, l->mark.job);
+        stopping_mark(&fs->jobs.stopping, &b.mark, l->mark.job);
     (void)add(fs, &b, bytes_str(""), 0);
 }
 
@@ -211,11 +211,11 @@ void stop_confirm_on_jobs_ended(struct fs *fs)
 {
     struct broken_lock *b;
     LIST_FOREACH(b, &fs->stop_confirm->all, link) {
-        if (stopping_unmark(&fs->stopping, &b->mark))
+        if (stopping_unmark(&fs->jobs.stopping, &b->mark))
             saved_changed(&fs->saved, &b->saved);
     }
     /* The release of such a lock does not show whether a break has overtaken it. */
-    for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
+    for (const struct lock_file *f = fs->flock->lock_files; f != NULL; f = f->hh.next) {
         FOREACH_OWNER(l, f) {
             bool is_shared = l->covers != NULL || l->covered_by != NULL;
             if (l->is_closed && !is_shared && lock_owner_holds(l) && !lock_owner_awaits_job(l))
@@ -294,11 +294,11 @@ static void on_timer(struct boot_timer *timer)
     struct broken_lock *b, *next;
     if (fs->closed)
         return;
-    stopping_sync(&fs->stopping);
+    stopping_sync(&fs->jobs.stopping);
     LIST_FOREACH_SAFE(b, &fs->stop_confirm->all, link, next) {
         if (b->evidence != EVIDENCE_PRESENT && b->owner != NULL && is_given_up(b))
             note_evidence(b);
-        if (b->is_sent || stopping_keeps(&fs->stopping, &b->mark))
+        if (b->is_sent || stopping_keeps(&fs->jobs.stopping, &b->mark))
             continue;
         if (b->evidence == EVIDENCE_LEASE && leases_find(&fs->leases, b->lease) == NULL)
             forget(b); /* The mount would not recognize the holder's release. */

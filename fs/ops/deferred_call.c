@@ -46,7 +46,7 @@ static bool was_sent(const struct fs *fs, const struct lease *lease)
 {
     struct client_claimable c = {0};
     if (fs->pending_commands == nullptr ||
-        client_claimable_of_call(fs->client, fs->current.unique, LOCK_OP_WRITE) != 0)
+        client_claimable_of_call(fs->client, fs->fuse.current.unique, LOCK_OP_WRITE) != 0)
         return false;
     while (client_claimable_next(fs->client, c.handle, &c)) {
         uint32_t op = c.command->op;

@@ -4,6 +4,7 @@
 #include "fs/fuse/request_id.h"
 #include "fs/fuse/request_progress.h"
 #include "fs/ops/flock_fcntl.h"
+#include "fs/ops/state.h"
 #include "fs/sys/pending_signal.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
@@ -62,7 +63,7 @@ static uint64_t now_ns(void)
 static struct user_rate *user_rate_of(fuse_req_t req)
 {
     const struct fs *fs = fuse_req_userdata(req);
-    return fs->rate;
+    return fs->ops->rate;
 }
 
 static struct user_queue *queue_find(const struct user_rate *rate, uid_t uid)
@@ -88,7 +89,7 @@ bool user_rate_allows(struct user_rate *rate, uid_t uid)
      * them. */
     if (rate == NULL || (queue_find(rate, uid) == NULL && take_token(rate, uid)))
         return true;
-    rate->fs->stats.n_rate_limited++;
+    rate->fs->fuse.stats.n_rate_limited++;
     LOG_WARN_LIMITED(
         "a user exceeds the rate= limit; that user's lock requests are delayed or refused",
         "uid=%u", uid);
@@ -107,7 +108,7 @@ static bool is_replay(const struct fs *fs)
 
 static void call_run(struct user_rate *rate, struct lock_call *c)
 {
-    rate->fs->current.unique = c->unique;
+    rate->fs->fuse.current.unique = c->unique;
     if (c->flock_op != 0)
         rate->ops.flock(c->req, c->ino, &c->fi, c->flock_op);
     else
@@ -165,7 +166,7 @@ static void on_timer(uv_timer_t *timer)
     struct user_rate *rate = q->rate;
     struct lock_call *c, *next;
     unsigned n_run = 0;
-    rate->fs->on_wake(rate->fs->arg);
+    rate->fs->driver.on_wake(rate->fs->driver.arg);
     queue_handle_interrupts(q);
     TAILQ_FOREACH_SAFE(c, &q->calls, link, next) {
         if (c->req == NULL)
@@ -357,10 +358,10 @@ void user_rate_install(struct fs *fs, struct fuse_lowlevel_ops *ops)
 {
     if (fs->options->rate.number == 0)
         return;
-    fs->rate = xcalloc(1, sizeof *fs->rate);
-    fs->rate->fs = fs;
-    fs->rate->table = rate_table_new(&fs->options->rate, UIDS_MAX);
-    fs->rate->ops = *ops;
+    fs->ops->rate = xcalloc(1, sizeof *fs->ops->rate);
+    fs->ops->rate->fs = fs;
+    fs->ops->rate->table = rate_table_new(&fs->options->rate, UIDS_MAX);
+    fs->ops->rate->ops = *ops;
     ops->create = user_rate_create;
     ops->mkdir = user_rate_mkdir;
     ops->symlink = user_rate_symlink;

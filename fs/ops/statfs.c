@@ -3,10 +3,12 @@
  * outage gives them the last known counts instead of a delay and an error. */
 #include "fs/ops/ops.h"
 
+#include "fs/cache/state.h"
 #include "fs/cluster/errno_table.h"
 #include "fs/file/name_access.h"
 #include "fs/fuse/fuse_request.h"
 #include "fs/fuse/reply.h"
+#include "fs/ops/state.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/protocol.h"
 
@@ -32,7 +34,7 @@ static struct statvfs statvfs_of(const Hf__Counts *counts)
 /* A user who may not list every directory gets no totals, so root has its own copy. */
 static struct statvfs *last_counts(const struct fuse_request *r)
 {
-    return &r->fs->counts[name_access_for_totals(r->caller.uid).len == 0];
+    return &r->fs->ops->counts[name_access_for_totals(r->caller.uid).len == 0];
 }
 
 static void finish(struct fuse_request *r, int error)
@@ -69,8 +71,8 @@ void ops_statfs(fuse_req_t req, fuse_ino_t ino)
     query.credentials = name_access_for_totals(r->caller.uid);
     int error = fs->failed ? EIO : ETIMEDOUT;
     if (!fs->failed && client_in_touch(fs->client))
-        error = errno_of_status(
-            client_query(fs->client, &query, QUERY_MS + fs->root_timeout_ms, false, on_counts, r));
+        error = errno_of_status(client_query(
+            fs->client, &query, QUERY_MS + fs->cache->root_timeout_ms, false, on_counts, r));
     if (error != 0)
         finish(r, error);
 }

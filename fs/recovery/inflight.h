@@ -58,7 +58,7 @@ void inflight_done(struct inflight *in);
 /* Return whether the last request read still needs a reply. */
 bool inflight_waits(const struct inflight *in);
 
-/* Commit the changed state, then write the replies in fs.outbox.  Cheap if there is nothing to do. */
+/* Commit the changed state, then write the replies in fs.fuse.outbox.  Cheap if there is nothing to do. */
 void inflight_settle(struct inflight *in);
 
 /* Flush the queued replies at unmount.  Later replies fail immediately. */

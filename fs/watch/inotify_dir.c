@@ -10,6 +10,7 @@
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
+#include "fs/watch/state.h"
 #include "saved.pb-c.h"
 
 #include <stdlib.h>
@@ -91,7 +92,7 @@ static void tracked_query(struct fs *fs, struct tracked_path *c)
         return;
     }
     c->failed = true;
-    subscriptions_again(&fs->subscriptions, &fs->inotify_state->all);
+    subscriptions_again(&fs->subscriptions, &fs->watch->inotify_state->all);
     free(l->path);
     free(l);
 }
@@ -124,9 +125,10 @@ static bool tracked_report(struct fs *fs, struct tracked_path *c, const Hf__Node
         c->is_new = false;
         saved_changed(&fs->saved, &c->saved);
         if (reports && !is_known(fs, c->path, node->file))
-            inotify_thread_created(fs->inotify_thread, c->path, INODE_FREE_BIT, S_IFREG, c->uid);
+            inotify_thread_created(fs->watch->inotify_thread, c->path, INODE_FREE_BIT, S_IFREG,
+                                   c->uid);
     } else if (none && (reports || is_cached(fs, c->path))) {
-        inotify_thread_deleted(fs->inotify_thread, c->path, INODE_FREE_BIT, S_IFREG);
+        inotify_thread_deleted(fs->watch->inotify_thread, c->path, INODE_FREE_BIT, S_IFREG);
     }
     return !none;
 }
@@ -135,7 +137,7 @@ static void on_tracked_response(void *arg, const struct client_reply *reply)
 {
     struct tracked_query *l = arg;
     struct fs *fs = l->fs;
-    struct inotify_state *w = fs->inotify_state;
+    struct inotify_state *w = fs->watch->inotify_state;
     struct tracked_path *c = tracked_find(w, l->path);
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
@@ -170,13 +172,14 @@ static bool exists_locally(struct fs *fs, const char *path)
 
 static void on_tracked_event(struct fs *fs, const Hf__Event *e, const char *path)
 {
-    struct inotify_state *w = fs->inotify_state;
+    struct inotify_state *w = fs->watch->inotify_state;
     struct tracked_path *c = tracked_find(w, path);
     if (c == NULL) {
         c = tracked_add(w, path);
         if (e->type == LOCK_EFFECT_GRANTED && !exists_locally(fs, path) &&
             inotify_directory_is_known(fs, path))
-            inotify_thread_created(fs->inotify_thread, path, INODE_FREE_BIT, S_IFREG, e->uid);
+            inotify_thread_created(fs->watch->inotify_thread, path, INODE_FREE_BIT, S_IFREG,
+                                   e->uid);
     }
     if (e->type == LOCK_EFFECT_ENDED)
         tracked_query(fs, c);
@@ -186,7 +189,7 @@ static void on_tracked_event(struct fs *fs, const Hf__Event *e, const char *path
  */
 static void file_event(struct fs *fs, const Hf__Event *e, const char *path)
 {
-    struct tracked_path *c = tracked_find(fs->inotify_state, path);
+    struct tracked_path *c = tracked_find(fs->watch->inotify_state, path);
     if (e->type == LOCK_EFFECT_REMOVED) {
         const struct inode *i = inode_free_lock_at(&fs->inodes, path);
         /* Use the lease's inode number, so that a lease that ended with the file is reported once.
@@ -194,7 +197,7 @@ static void file_event(struct fs *fs, const Hf__Event *e, const char *path)
         uint64_t number = i != NULL ? i->number : inode_hold_number(e->token);
         inotify_report_deleted(fs, number, path, S_IFREG);
     } else if (c == NULL) {
-        c = tracked_add(fs->inotify_state, path);
+        c = tracked_add(fs->watch->inotify_state, path);
         c->is_new = true;
         c->uid = e->uid;
     } else if (!c->is_new) {
@@ -221,12 +224,12 @@ static void lease_event(struct fs *fs, const Hf__Event *e, const char *path)
         inotify_report_deleted(fs, number, path, mode);
     } else if (e->type == LOCK_EFFECT_GRANTED) {
         if (inotify_directory_is_known(fs, path))
-            inotify_thread_created(fs->inotify_thread, path, number, mode, e->uid);
+            inotify_thread_created(fs->watch->inotify_thread, path, number, mode, e->uid);
     } else if (e->type == LOCK_EFFECT_RENAMED) {
         char *to = pack_text(e->path2);
         lease_move_inode(fs, inotify_inode(fs, number), to);
         if (inotify_directory_is_known(fs, path) && inotify_directory_is_known(fs, to))
-            inotify_thread_renamed(fs->inotify_thread, path, to, number, mode);
+            inotify_thread_renamed(fs->watch->inotify_thread, path, to, number, mode);
         free(to);
     }
 }

@@ -5,6 +5,7 @@
 #include "fs/fuse/fuse_request.h"
 #include "fs/fuse/reply.h"
 #include "fs/watch/inotify.h"
+#include "fs/watch/state.h"
 #include "raftstore/base/buf.h"
 
 #include <errno.h>
@@ -15,7 +16,7 @@ bool inotify_is_replay_request(fuse_req_t req)
 {
     struct fs *fs = fuse_request_fs(req);
     pid_t caller = fuse_req_ctx(req)->pid;
-    if (!inotify_thread_is_caller(fs->inotify_thread, caller))
+    if (!inotify_thread_is_caller(fs->watch->inotify_thread, caller))
         return mount_state_had_notifier(fs, caller);
     mount_state_set_notifier(fs, caller);
     return true;
@@ -93,8 +94,9 @@ static bool is_reopened(struct fs *fs, const struct notice *probe)
 void inotify_reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fuse_request_fs(req);
-    const struct notice *n = inotify_thread_current(fs->inotify_thread);
-    if (parent == INODE_ROOT && strcmp(name, inotify_thread_secret(fs->inotify_thread)) == 0) {
+    const struct notice *n = inotify_thread_current(fs->watch->inotify_thread);
+    if (parent == INODE_ROOT &&
+        strcmp(name, inotify_thread_secret(fs->watch->inotify_thread)) == 0) {
         (void)fs_reply_err(req, INOTIFY_THREAD_SECRET_ERRNO);
     } else if (n != NULL && n->type == NOTICE_PROBE && names(fs, parent, name, n->path)) {
         (void)fs_reply_err(req, is_reopened(fs, n) ? INOTIFY_THREAD_KEEP_ERRNO : ENOENT);
@@ -131,7 +133,7 @@ void inotify_reply_getattr(fuse_req_t req, fuse_ino_t ino)
 void inotify_reply_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t type)
 {
     struct fs *fs = fuse_request_fs(req);
-    const struct notice *n = inotify_thread_current(fs->inotify_thread);
+    const struct notice *n = inotify_thread_current(fs->watch->inotify_thread);
     if (n == NULL || n->type != NOTICE_CREATED || n->mode != type ||
         !names(fs, parent, name, n->path)) {
         (void)fs_reply_err(req, EIO);
@@ -156,7 +158,7 @@ static void expire_times(struct fs *fs, fuse_ino_t number)
 void inotify_reply_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fuse_request_fs(req);
-    const struct notice *n = inotify_thread_current(fs->inotify_thread);
+    const struct notice *n = inotify_thread_current(fs->watch->inotify_thread);
     bool is = n != NULL && n->type == NOTICE_DELETED && names(fs, parent, name, n->path);
     if (is) {
         inotify_replayed(fs, n->number);
@@ -172,7 +174,7 @@ void inotify_reply_rename(fuse_req_t req,
                           const char *new_name)
 {
     struct fs *fs = fuse_request_fs(req);
-    const struct notice *n = inotify_thread_current(fs->inotify_thread);
+    const struct notice *n = inotify_thread_current(fs->watch->inotify_thread);
     bool is = n != NULL && n->type == NOTICE_RENAMED && names(fs, parent, name, n->path) &&
               names(fs, new_parent, new_name, n->to);
     if (is) {

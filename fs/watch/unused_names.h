@@ -13,6 +13,7 @@
 
 #include "fs/core/fs.h"
 #include "fs/watch/inotify_thread.h"
+#include "fs/watch/state.h"
 
 #define UNUSED_NAMES_MAX 4096u
 
@@ -25,14 +26,14 @@ static inline void unused_names_limit(struct fs *fs, unsigned n, unsigned *n_low
 {
     bool is_due = n >= *n_lowest + UNUSED_NAMES_MAX;
     if (is_due)
-        inotify_thread_reclaim(fs->inotify_thread);
+        inotify_thread_reclaim(fs->watch->inotify_thread);
     if (is_due || n < *n_lowest)
         *n_lowest = n;
 }
 
 static inline void unused_names_limit_inodes(struct fs *fs)
 {
-    unused_names_limit(fs, HASH_COUNT(fs->inodes.by_number), &fs->n_inodes_lowest);
+    unused_names_limit(fs, HASH_COUNT(fs->inodes.by_number), &fs->watch->n_inodes_lowest);
 }
 
 #endif

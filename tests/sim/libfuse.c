@@ -52,7 +52,7 @@ void libfuse_process(struct kernel *k, const struct message *m)
     r->unique = m->head.unique;
     r->ctx = (struct fuse_ctx){.pid = (pid_t)m->head.pid};
     LIST_INSERT_HEAD(&k->requests, r, link);
-    k->fs->current.unique = k->fs->current.unclaimed = r->unique;
+    k->fs->fuse.current.unique = k->fs->fuse.current.unclaimed = r->unique;
     message_process(&k->ops, r, &copy);
 }
 

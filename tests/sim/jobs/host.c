@@ -127,7 +127,7 @@ static void consider_late_daemon(struct mount *m)
     struct sim_job *j;
     if (m->site.is_dead)
         return;
-    bool is_stopping = stopping_deadline_boot_ns(&m->daemon->fs.stopping) != STOP_NEVER;
+    bool is_stopping = stopping_deadline_boot_ns(&m->daemon->fs.jobs.stopping) != STOP_NEVER;
     uint64_t ns = world_between(w, 10 * NS_PER_MS, 40 * NS_PER_MS);
     if (world_chance(w, 8))
         ns += daemon_session_remaining_ns(m);

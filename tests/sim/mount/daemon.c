@@ -2,6 +2,7 @@
 #include "tests/sim/mount/internal.h"
 
 #include "fs/attr/attr.h"
+#include "fs/cache/state.h"
 #include "fs/control/control.h"
 #include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
@@ -41,7 +42,7 @@ void daemon_read(void *arg)
         process(m, message);
 }
 
-/* struct fs.take_requests */
+/* struct fs.driver.take_requests */
 static bool take_requests(void *arg, uint64_t *goal)
 {
     struct mount *m = arg;
@@ -282,8 +283,8 @@ static void begin(struct mount *m, struct records *records)
     m->kernel.inflight = inflight_new(&m->daemon->fs, DEVICE_FD);
     m->site.on_turn = on_turn;
     m->daemon->fs.namer.nonce = (uint32_t)world_below(m->site.world, UINT32_MAX);
-    m->daemon->fs.take_requests = take_requests;
-    m->daemon->fs.take_arg = m;
+    m->daemon->fs.driver.take_requests = take_requests;
+    m->daemon->fs.driver.take_arg = m;
     outage_set_running(m->site.world, m->site.number, true);
     start_client(m, host);
 }
@@ -317,9 +318,9 @@ int daemon_go_on(struct mount *m, struct records *records)
 {
     world_trace(m->site.world, "mount %u goes on", m->site.number);
     begin(m, records);
-    m->daemon->had_session = m->daemon->fs.root_stale = true;
+    m->daemon->had_session = m->daemon->fs.cache->root_stale = true;
     int error = fs_restore(&m->daemon->fs);
-    m->daemon->fs.take_requests = NULL;
+    m->daemon->fs.driver.take_requests = NULL;
     return error == 0 ? inflight_restore(m->kernel.inflight, true) : error;
 }
 
@@ -329,5 +330,5 @@ void daemon_replay(struct mount *m)
     while (inflight_next(m->kernel.inflight, ISOLATE_NONE, &message))
         process(m, message);
     fs_restored(&m->daemon->fs);
-    m->daemon->fs.take_requests = take_requests;
+    m->daemon->fs.driver.take_requests = take_requests;
 }

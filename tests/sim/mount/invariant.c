@@ -15,7 +15,7 @@ static void check(struct mount *m, const struct handle *h, bool holds, const cha
 static bool has_request(const struct handle *h)
 {
     const struct lock_request *r;
-    LIST_FOREACH(r, &h->fs->lock_requests, in_fs) {
+    LIST_FOREACH(r, &h->fs->flock->lock_requests, in_fs) {
         if (r->handle == h && fuse_request_waiting(&r->request))
             return true;
     }
@@ -87,12 +87,12 @@ void mount_check_descriptors(struct mount *m)
     const struct lock_owner *l;
     const struct lock_request *r;
     flock_check_requests(fs);
-    LIST_FOREACH(h, &fs->handles, link) {
+    LIST_FOREACH(h, &fs->files->handles, link) {
         if (!h->closed)
             check_handle(m, h);
         FOREACH_LINKED_OWNER(l, h)
             check_owner(m, h, l);
     }
-    LIST_FOREACH(r, &fs->lock_requests, in_fs)
+    LIST_FOREACH(r, &fs->flock->lock_requests, in_fs)
         check_request(m, r->handle, r);
 }

@@ -81,18 +81,19 @@ static struct fs *begin(struct records *records)
     struct fs *fs = xcalloc(1, sizeof *fs);
     saved_init(&fs->saved, records);
     inode_table_init(&fs->inodes, &fs->saved);
-    LIST_INIT(&fs->handles);
+    fs->files = xcalloc(1, sizeof *fs->files);
     return fs;
 }
 
 static void end(struct fs *fs)
 {
     struct records *records = fs->saved.records;
-    while (!LIST_EMPTY(&fs->handles))
-        handle_unref(fs, LIST_FIRST(&fs->handles));
+    while (!LIST_EMPTY(&fs->files->handles))
+        handle_unref(fs, LIST_FIRST(&fs->files->handles));
     inode_table_deinit(&fs->inodes);
     saved_deinit(&fs->saved);
     records_close(records);
+    free(fs->files);
     free(fs);
 }
 

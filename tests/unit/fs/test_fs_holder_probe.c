@@ -43,7 +43,8 @@ TEST(lock_is_released_if_its_close_is_still_queued_in_the_kernel)
 {
     static unsigned n_queued;
     static struct lock_owner owner;
-    static struct fs fs = {.take_requests = take_requests, .take_arg = &n_queued};
+    static struct flock_state flock;
+    static struct fs fs = {.driver = {take_requests, &n_queued}, .flock = &flock};
     const Hf__Event probe = HF__EVENT__INIT;
     holder = &owner;
     holder_probe_respond(&fs, &probe);
@@ -57,7 +58,8 @@ TEST(response_waits_for_the_turn_that_reads_the_close)
 {
     static unsigned n_queued = 3;
     static struct lock_owner owner;
-    static struct fs fs = {.take_requests = take_requests, .take_arg = &n_queued};
+    static struct flock_state flock;
+    static struct fs fs = {.driver = {take_requests, &n_queued}, .flock = &flock};
     const Hf__Event probe = HF__EVENT__INIT;
     holder = &owner;
     sent_op = 0;
@@ -66,5 +68,5 @@ TEST(response_waits_for_the_turn_that_reads_the_close)
     assert_int_equal(sent_op, 0);
     holder_probe_resume(&fs);
     assert_int_equal(sent_op, LOCK_OP_RELEASE);
-    assert_null(fs.pending_probes);
+    assert_null(fs.flock->pending_probes);
 }

@@ -39,13 +39,14 @@ void inode_forget(struct inode_table *t, uint64_t number, uint64_t n_lookups) { 
 /* Return the error for a saved grant to lock owner 1, on a mount whose only lock owner is `l`. */
 static int error_with(struct lock_owner l, bool has_session)
 {
-    static struct fs fs;
+    static struct flock_state flock;
+    static struct fs fs = {.flock = &flock};
     struct lock_file file = {0};
     LIST_INSERT_HEAD(&file.lock_owners, &l, in_file);
-    fs.lock_files = &file;
+    fs.flock->lock_files = &file;
     is_session_live = has_session;
     int error = reply_replay_error(&fs, &(struct reply_grant){.lock_owner = 1});
-    fs.lock_files = NULL;
+    fs.flock->lock_files = NULL;
     return error;
 }
 

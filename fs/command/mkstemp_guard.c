@@ -1,4 +1,4 @@
-#include "fs/core/mkstemp_guard.h"
+#include "fs/command/mkstemp_guard.h"
 
 #include "raftstore/base/bytes.h"
 

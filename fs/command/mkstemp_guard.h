@@ -4,8 +4,8 @@
  * Under another holder's tree lock no name is free (fs/file/tree_lock.h), and such a search would
  * load the cluster for minutes.  The mount therefore eventually returns an error other than EEXIST.
  * A thread that retries its first name is polling for a lock, and is not stopped. */
-#ifndef HOLDFAST_FS_CORE_MKSTEMP_GUARD_H
-#define HOLDFAST_FS_CORE_MKSTEMP_GUARD_H
+#ifndef HOLDFAST_FS_COMMAND_MKSTEMP_GUARD_H
+#define HOLDFAST_FS_COMMAND_MKSTEMP_GUARD_H
 
 #include <stdint.h>
 
