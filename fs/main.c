@@ -1,16 +1,16 @@
 /* Entry point of mount.holdfast: parses the arguments, detaches from the terminal unless -f is
  * given, and starts the supervisor. */
-#include "fs/config/mount_helper.h"
-#include "fs/config/options.h"
-#include "fs/core/mount_state.h"
-#include "fs/daemon/check_config.h"
-#include "fs/daemon/daemon.h"
-#include "fs/daemon/source_check.h"
-#include "fs/supervisor/live_upgrade.h"
-#include "fs/supervisor/lost_signal.h"
-#include "fs/supervisor/mount_takeover.h"
-#include "fs/sys/host.h"
-#include "fs/sys/mount_point.h"
+#include "fs/host/config/mount_helper.h"
+#include "fs/host/config/options.h"
+#include "fs/host/sys/host.h"
+#include "fs/host/sys/mount_point.h"
+#include "fs/program/daemon/check_config.h"
+#include "fs/program/daemon/daemon.h"
+#include "fs/program/daemon/source_check.h"
+#include "fs/program/supervisor/live_upgrade.h"
+#include "fs/program/supervisor/lost_signal.h"
+#include "fs/program/supervisor/mount_takeover.h"
+#include "fs/state/core/mount_state.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/memory.h"
 #include "raftstore/base/notify.h"
@@ -475,7 +475,7 @@ static int run_with_previous_config(struct program *p, int argc, char **argv)
 }
 
 /* End an inherited mount that this program cannot resume.  The previous program's standby process
- * signals the lock holders (fs/supervisor/standby.h). */
+ * signals the lock holders (fs/program/supervisor/standby.h). */
 static void abandon_mount(const struct program *p)
 {
     struct records *records = NULL;

@@ -11,7 +11,7 @@
  *                   and the mount's owner
  *
  * The mount forwards a user's command with its own certificate.  A field must therefore be PRIVILEGED
- * if it lets any operation that users may send bypass the checks in fs/proxy/permissions.c. */
+ * if it lets any operation that users may send bypass the checks in fs/calls/proxy/permissions.c. */
 #ifndef HOLDFAST_WIRE_COMMAND_FIELDS_H
 #define HOLDFAST_WIRE_COMMAND_FIELDS_H
 

@@ -7,12 +7,12 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "fs/attr/lock_report.h"
-#include "fs/command/write_lines.h"
-#include "fs/config/options.h"
-#include "fs/control/event_log.h"
-#include "fs/core/owner_id.h"
-#include "fs/inode/path.h"
+#include "fs/calls/command/write_lines.h"
+#include "fs/host/config/options.h"
+#include "fs/report/attr/lock_report.h"
+#include "fs/report/control/event_log.h"
+#include "fs/state/core/owner_id.h"
+#include "fs/state/inode/path.h"
 #include "raftstore/auth/rate.h"
 #include "raftstore/base/address.h"
 #include "raftstore/base/duration.h"

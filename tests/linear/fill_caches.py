@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from team_calls import OK, Call, MountCalls, outcome_of
 
-N_ENTRIES = 4096  # NODES_CACHED in fs/wait/nodes.c, and LEASES_ENDED_MAX in fs/lease/lease_table.h.
+N_ENTRIES = 4096  # NODES_CACHED in fs/calls/wait/nodes.c, and LEASES_ENDED_MAX in fs/state/lease/lease_table.h.
 N_THREADS = 64  # Concurrent requests share their syncs, so the disk's latency matters little.
 
 

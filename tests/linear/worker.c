@@ -4,7 +4,7 @@
  *
  * RATE limits the lock attempts per second; 0 or no value means no limit.  Each worker needs its
  * own uid, because processes of one user with a common ancestor may inherit each other's locks
- * (fs/lease/lease_table.h), which the history cannot express.  Exit status: 0, or 3 if the mount
+ * (fs/state/lease/lease_table.h), which the history cannot express.  Exit status: 0, or 3 if the mount
  * has failed. */
 #include "tests/linear/worker.h"
 

@@ -1,7 +1,7 @@
 /* Simulates the kernel's side of /dev/fuse and the kernel's state of a mount.  A call waits here
  * until a daemon replies, which need not be the daemon that read the call.
  *
- * fs/recovery/inflight.c uses a real descriptor, so the linker redirects read(2) and related calls
+ * fs/program/recovery/inflight.c uses a real descriptor, so the linker redirects read(2) and related calls
  * to this file (--wrap in meson.build). */
 #include "tests/sim/kernel.h"
 #include "tests/sim/outage.h"

@@ -138,7 +138,7 @@ void kernel_visit_inodes(const struct kernel *k,
 /* The descriptor of the simulated /dev/fuse. */
 #define DEVICE_FD (1 << 29)
 
-/* ---- message.c: as in fs/ops/ops.h ---- */
+/* ---- message.c: as in fs/calls/ops/ops.h ---- */
 
 void call_init(struct kernel_call *c);
 void call_lookup(struct kernel_call *c, fuse_ino_t parent, const char *name);

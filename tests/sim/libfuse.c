@@ -1,10 +1,10 @@
-/* Replaces libfuse and fs/fuse/reply.c on the daemon's side of the simulated /dev/fuse. */
+/* Replaces libfuse and fs/state/fuse/reply.c on the daemon's side of the simulated /dev/fuse. */
 #include "tests/sim/kernel.h"
 
-#include "fs/fuse/reply.h"
-#include "fs/fuse/request_id.h"
-#include "fs/inode/kernel_cache.h"
-#include "fs/recovery/inflight.h"
+#include "fs/program/recovery/inflight.h"
+#include "fs/state/fuse/reply.h"
+#include "fs/state/fuse/request_id.h"
+#include "fs/state/inode/kernel_cache.h"
 #include "raftstore/base/buf.h"
 
 #include <assert.h>

@@ -2,7 +2,7 @@
  * operations. */
 #include "tests/sim/kernel.h"
 
-#include "fs/fuse/reply.h"
+#include "fs/state/fuse/reply.h"
 
 #include <assert.h>
 #include <stdlib.h>

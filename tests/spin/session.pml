@@ -3,7 +3,7 @@
  *
  * It covers raftstore/lock/grant/session.c (alive, lapsed, ended; eviction), command/acquire.c and
  * grant/grant_waiting.c; raftstore/client/session.c (local deadline, loss, resumption); and
- * a client that relies on a hold again after its session resumes.  In fs/loss/lock_lost.c, a loss
+ * a client that relies on a hold again after its session resumes.  In fs/report/loss/lock_lost.c, a loss
  * that stops a job is final, which allows fewer behaviours. Each command executes once
  * here; lease.pml checks deduplication.
  *

@@ -17,7 +17,7 @@
  * - A mount states this in each keepalive, and the one with the highest sequence number counts.  A
  *   mount of 1.0.0 or with `noprotect` states nothing.
  * - A mount that restarts with `noprotect` still stops a job until the cluster has acknowledged a
- *   later renewal of its lock (`fs/loss/job_signal.c`).  A break can be in flight until then.
+ *   later renewal of its lock (`fs/report/loss/job_signal.c`).  A break can be in flight until then.
  * - A lease that such a mount renews for another client, as after `keep TOKEN`, is marked for good.
  *
  * A user who may release an idle lease may also release the stop hold that its break of that lease

@@ -1,4 +1,4 @@
-"""The two ways in which a mount evicts an unused name from the kernel's cache (fs/watch/inotify.h)."""
+"""The two ways in which a mount evicts an unused name from the kernel's cache (fs/report/watch/inotify.h)."""
 import os
 
 from cluster import wait_for

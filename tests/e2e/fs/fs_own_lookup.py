@@ -1,4 +1,4 @@
-"""A holder's lookup of its own lease is answered from memory (fs/cache/own_lookup.h)."""
+"""A holder's lookup of its own lease is answered from memory (fs/report/cache/own_lookup.h)."""
 import fcntl
 import os
 

@@ -19,7 +19,7 @@ from wait_dirs import Contended, n_waiters, new_hosts, pairs, probe, queue, take
 
 # seconds: 15
 OPTIONS = None
-N_CACHED = 4096  # NODES_CACHED in fs/wait/nodes.c.
+N_CACHED = 4096  # NODES_CACHED in fs/calls/wait/nodes.c.
 N_NAMES = int(os.environ.get("HOLDFAST_TEST_WAIT_NAMES", N_CACHED + 200))
 
 

@@ -224,7 +224,7 @@ def product_routes():
 
 def product_file_operations():
     """Return the FUSE operations that a user's system call causes."""
-    table = Path(ROOT, "fs/ops/table.c").read_text("utf-8")
+    table = Path(ROOT, "fs/calls/ops/table.c").read_text("utf-8")
     return set(re.findall(r"^    \.(\w+) = ops_", table, re.M)) - {"forget", "forget_multi"}
 
 

@@ -34,7 +34,7 @@ def operations():
                          r'\{\s*"([\w-]+)",\s*\w+,\s*LOCK_RIGHT_(?!NODE)'),
         "route": map(str.lower, endpoints),
         # The kernel sends INIT once, when the file system is mounted.
-        "fuse": set(names("fs/ops/table.c", "struct fuse_lowlevel_ops", "};", r"\.(\w+) = ")) - {"init"},
+        "fuse": set(names("fs/calls/ops/table.c", "struct fuse_lowlevel_ops", "};", r"\.(\w+) = ")) - {"init"},
     }
     return {f"{group}:{name}" for group, members in groups.items() for name in members}
 

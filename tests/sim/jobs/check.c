@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 #define REACTION_NS (50 * NS_PER_MS)   /* The time that a running daemon may take to signal. */
-#define CLAIM_NS    (50 * NS_PER_MS)   /* As in fs/job/signals.c. */
+#define CLAIM_NS    (50 * NS_PER_MS)   /* As in fs/host/job/signals.c. */
 #define HEARD_NS    (1000 * NS_PER_MS) /* The time that a connected mount may miss an event. */
 
 static void fail(const struct sim_job *j, const struct task *t, const char *what, const char *name)

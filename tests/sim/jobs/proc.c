@@ -4,7 +4,7 @@
  * receive no signals, and count as killed when they exit. */
 #include "tests/sim/jobs/task.h"
 
-#include "fs/job/descriptors.h"
+#include "fs/host/job/descriptors.h"
 #include "raftstore/base/proc.h"
 
 #include <assert.h>
@@ -63,7 +63,7 @@ bool __wrap_process_list_children(uint32_t tid, size_t n_threads, struct id_list
     return true;
 }
 
-/* ---- fs/sys/process.h -------------------------------------------------------------------- */
+/* ---- fs/host/sys/process.h -------------------------------------------------------------------- */
 
 struct process_id process_seen_now(uint32_t pid)
 {
@@ -127,7 +127,7 @@ int process_may_signal(struct process_table *t, struct process_id id, uint32_t u
     return process_signal(id, uid, 0);
 }
 
-/* ---- fs/job/descriptors.h ---------------------------------------------------------------- */
+/* ---- fs/host/job/descriptors.h ---------------------------------------------------------------- */
 
 /* Return the handle through which a process has the file open, or 0. */
 static uint64_t find_handle(const struct descriptors *d, const struct file_identity *file)

@@ -1,11 +1,11 @@
-/* Runs the supervisor's part of stopping jobs (fs/supervisor/lost_signal.h) while the daemon is late.
+/* Runs the supervisor's part of stopping jobs (fs/program/supervisor/lost_signal.h) while the daemon is late.
  *
  * A late daemon runs no timer and receives nothing from the cluster, but still serves the kernel.  The
  * supervisor can be delayed too, in the middle of a turn and until after the daemon has resumed.  Its
  * turns therefore run on their own stack. */
 #include "tests/sim/jobs/job.h"
 
-#include "fs/supervisor/lost_signal.h"
+#include "fs/program/supervisor/lost_signal.h"
 #include "raftstore/client/deadline.h"
 #include "tests/sim/mount/internal.h"
 

@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_SIM_JOBS_TASK_H
 #define HOLDFAST_SIM_JOBS_TASK_H
 
-#include "fs/sys/process.h"
+#include "fs/host/sys/process.h"
 #include "tests/sim/kernel.h"
 
 #define TASK_FILES  2u

@@ -7,9 +7,9 @@
 #ifndef HOLDFAST_SIM_MOUNT_INTERNAL_H
 #define HOLDFAST_SIM_MOUNT_INTERNAL_H
 
-#include "fs/flock/lock_owner.h"
-#include "fs/ops/ops.h"
-#include "fs/recovery/inflight_slots.h"
+#include "fs/calls/ops/ops.h"
+#include "fs/locks/flock/lock_owner.h"
+#include "fs/program/recovery/inflight_slots.h"
 #include "tests/sim/mount/process.h"
 
 #define LANDING_END_BYTES INFLIGHT_SLOTS_BYTES

@@ -1,7 +1,7 @@
 /* Checks that each descriptor's state agrees with its inode, lock owners and requests. */
 #include "tests/sim/mount/internal.h"
 
-#include "fs/flock/request_internal.h"
+#include "fs/locks/flock/request_internal.h"
 
 #define CHECK(condition) check(m, h, condition, #condition)
 

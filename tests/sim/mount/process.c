@@ -1,7 +1,7 @@
 /* Simulated processes: their calls, open files, signals and exits. */
 #include "tests/sim/mount/process.h"
 
-#include "fs/fuse/timed_out_walk.h"
+#include "fs/state/fuse/timed_out_walk.h"
 
 #include "tests/sim/cable.h"
 

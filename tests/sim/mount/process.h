@@ -29,7 +29,7 @@
 #ifndef HOLDFAST_SIM_MOUNT_PROCESS_H
 #define HOLDFAST_SIM_MOUNT_PROCESS_H
 
-#include "fs/config/options.h"
+#include "fs/host/config/options.h"
 #include "tests/sim/kernel.h"
 #include "tests/sim/mount/mount.h"
 #include "tests/sim/timeline.h"

@@ -4,7 +4,7 @@
  * depend on what the mount has looked up, the result contains every possibility. */
 #include "tests/sim/mount/process.h"
 
-#include "fs/inode/inode.h"
+#include "fs/state/inode/inode.h"
 
 #include <assert.h>
 #include <string.h>

@@ -18,7 +18,7 @@
  * of `--jobs`. */
 #include "tests/sim/mount/process.h"
 
-#include "fs/config/wait_spec.h"
+#include "fs/host/config/wait_spec.h"
 #include "tests/sim/cable.h"
 #include "tests/sim/outage.h"
 

@@ -1,5 +1,5 @@
 /* Tests the search for a holder's blocked threads. */
-#include "fs/sys/blocked_threads.h"
+#include "fs/host/sys/blocked_threads.h"
 #include "tests/unit/support/test.h"
 
 #include <pthread.h>

@@ -1,8 +1,8 @@
-/* Unit test of fs/flock/byte_ranges.c: against a naive array of bytes. */
+/* Unit test of fs/locks/flock/byte_ranges.c: against a naive array of bytes. */
 
 #include <stdlib.h>
 
-#include "fs/flock/byte_ranges.h"
+#include "fs/locks/flock/byte_ranges.h"
 #include "tests/unit/support/test.h"
 
 #define BYTES 24u

@@ -1,6 +1,6 @@
 
 
-#include "fs/inode/dircache.h"
+#include "fs/state/inode/dircache.h"
 #include "tests/unit/support/test.h"
 
 static const struct options adapts = {.dircache_ms = OPTIONS_DIRCACHE_ADAPTS};

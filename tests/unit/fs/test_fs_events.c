@@ -1,12 +1,12 @@
-/* Unit tests of fs/control/event_log.c, fs/core/subscriptions.c, raftstore/wire/event_line.c and
+/* Unit tests of fs/report/control/event_log.c, fs/state/core/subscriptions.c, raftstore/wire/event_line.c and
  * raftstore/base/fields.c. */
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/control/event_log.h"
-#include "fs/core/subscriptions.h"
+#include "fs/report/control/event_log.h"
+#include "fs/state/core/subscriptions.h"
 #include "raftstore/base/credentials.h"
 #include "raftstore/base/fields.h"
 #include "raftstore/base/protocol.h"

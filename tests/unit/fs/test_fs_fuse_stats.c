@@ -1,10 +1,10 @@
-/* Unit tests of fs/fuse/fuse_stats.c and raftstore/base/prometheus.c. */
+/* Unit tests of fs/state/fuse/fuse_stats.c and raftstore/base/prometheus.c. */
 
 #include <errno.h>
 #include <linux/fuse.h>
 #include <string.h>
 
-#include "fs/fuse/fuse_stats.h"
+#include "fs/state/fuse/fuse_stats.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/prometheus.h"
 #include "tests/unit/support/test.h"

@@ -1,10 +1,10 @@
 /* Tests the restoration of open files after a daemon restart.  A file whose record refers to a
  * missing object returns ESTALE. */
-#include "fs/file/handle.h"
+#include "fs/locks/file/handle.h"
 
-#include "fs/flock/lock_owner.h"
-#include "fs/fuse/reply.h"
-#include "fs/watch/poller.h"
+#include "fs/locks/flock/lock_owner.h"
+#include "fs/report/watch/poller.h"
+#include "fs/state/fuse/reply.h"
 #include "raftstore/wire/pack.h"
 #include "tests/unit/support/test.h"
 

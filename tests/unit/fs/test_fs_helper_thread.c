@@ -1,5 +1,5 @@
 /* Tests the threads that make calls which may wait for the mount. */
-#include "fs/sys/helper_thread.h"
+#include "fs/host/sys/helper_thread.h"
 
 #include "raftstore/base/clock.h"
 #include "tests/unit/support/test.h"

@@ -1,6 +1,6 @@
 /* Tests a mount's response when the leader asks whether a lock is still in use. */
-#include "fs/cluster/cluster_rpc.h"
-#include "fs/flock/request_internal.h"
+#include "fs/locks/cluster/cluster_rpc.h"
+#include "fs/locks/flock/request_internal.h"
 #include "raftstore/base/protocol.h"
 #include "tests/unit/support/test.h"
 

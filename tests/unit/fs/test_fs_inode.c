@@ -1,5 +1,5 @@
 /* Tests directory renames in the inode table, and its restoration after a daemon restart. */
-#include "fs/core/fs.h"
+#include "fs/state/core/fs.h"
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"

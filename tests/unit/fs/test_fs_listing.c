@@ -1,5 +1,5 @@
 /* A listing keeps each name's offset while its page is dropped and the directory changes. */
-#include "fs/file/listing.h"
+#include "fs/locks/file/listing.h"
 #include "raftstore/wire/pack.h"
 #include "tests/unit/support/test.h"
 

@@ -1,10 +1,10 @@
-/* Unit tests of fs/attr/lock_report.c and fs/cluster/errno_table.c. */
+/* Unit tests of fs/report/attr/lock_report.c and fs/locks/cluster/errno_table.c. */
 
 #include <errno.h>
 #include <string.h>
 
-#include "fs/attr/lock_report.h"
-#include "fs/cluster/errno_table.h"
+#include "fs/locks/cluster/errno_table.h"
+#include "fs/report/attr/lock_report.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 #include "tests/unit/support/test.h"

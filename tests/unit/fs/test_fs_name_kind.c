@@ -1,5 +1,5 @@
 /* Tests the function that decides whether a name is a file, a lock file or a lease. */
-#include "fs/inode/lease_kind.h"
+#include "fs/state/inode/lease_kind.h"
 
 #include "tests/unit/support/test.h"
 

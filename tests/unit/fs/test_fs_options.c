@@ -1,13 +1,13 @@
-/* Unit tests of fs/config/options.c and fs/inode/path.c. */
+/* Unit tests of fs/host/config/options.c and fs/state/inode/path.c. */
 
 #include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/config/mount_helper.h"
-#include "fs/config/options_internal.h"
-#include "fs/inode/path.h"
+#include "fs/host/config/mount_helper.h"
+#include "fs/host/config/options_internal.h"
+#include "fs/state/inode/path.h"
 #include "tests/unit/support/test.h"
 
 /* Split a command line at spaces.  Return: the number of arguments. */

@@ -1,4 +1,4 @@
-/* Unit tests of fs/sys/process.c, fs/sys/open_files.c and fs/core/owner_id.c, with real processes. */
+/* Unit tests of fs/host/sys/process.c, fs/host/sys/open_files.c and fs/state/core/owner_id.c, with real processes. */
 
 #include <errno.h>
 #include <grp.h>
@@ -16,9 +16,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "fs/core/owner_id.h"
-#include "fs/sys/open_files.h"
-#include "fs/sys/process.h"
+#include "fs/host/sys/open_files.h"
+#include "fs/host/sys/process.h"
+#include "fs/state/core/owner_id.h"
 #include "raftstore/base/proc.h"
 #include "raftstore/base/process_tree.h"
 #include "tests/unit/support/support.h"

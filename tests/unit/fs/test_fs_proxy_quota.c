@@ -1,5 +1,5 @@
 /* Limits on the connections to a mount's socket. */
-#include "fs/proxy/quota.h"
+#include "fs/calls/proxy/quota.h"
 #include "tests/unit/support/test.h"
 
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Tests the function that decides whether a descriptor reads a lock's report or a file's
  * contents. */
-#include "fs/attr/read_rule.h"
+#include "fs/report/attr/read_rule.h"
 
 #include "tests/unit/support/test.h"
 

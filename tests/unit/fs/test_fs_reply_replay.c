@@ -1,7 +1,7 @@
 /* Tests the result of a lock call whose grant a dead daemon has saved but not sent. */
-#include "fs/file/handle.h"
-#include "fs/flock/request.h"
-#include "fs/recovery/reply_replay.h"
+#include "fs/locks/file/handle.h"
+#include "fs/locks/flock/request.h"
+#include "fs/program/recovery/reply_replay.h"
 #include "tests/unit/support/test.h"
 
 #include <errno.h>

@@ -1,6 +1,6 @@
 /* Tests the mount's saved records, and the detection of objects that change without being marked.
  */
-#include "fs/saved/saved.h"
+#include "fs/host/saved/saved.h"
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"

@@ -1,5 +1,5 @@
 /* The plan for stopping a job, and the journal that carries it between processes. */
-#include "fs/job/journal.h"
+#include "fs/host/job/journal.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
 #include "tests/unit/support/test.h"

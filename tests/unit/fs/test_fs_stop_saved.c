@@ -1,5 +1,5 @@
 /* A pending search for a job keeps its facts when the supervisor or the next daemon takes it over. */
-#include "fs/job/internal.h"
+#include "fs/host/job/internal.h"
 #include "raftstore/wire/pack.h"
 #include "tests/unit/support/test.h"
 

@@ -1,5 +1,5 @@
 /* Kills a job that starts processes during its grace period.  The host and its clock are simulated. */
-#include "fs/job/internal.h"
+#include "fs/host/job/internal.h"
 #include "raftstore/base/log.h"
 #include "raftstore/client/deadline.h"
 #include "tests/unit/support/test.h"
@@ -30,7 +30,7 @@ static uint32_t n_children(uint64_t at_ns)
     return (uint32_t)MIN(host.n_early + forking_ns * host.n_a_second / NS_PER_S, CHILDREN_MAX);
 }
 
-/* ---- What fs/job expects of the host and of the mount ---- */
+/* ---- What fs/host/job expects of the host and of the mount ---- */
 
 const struct clock *__wrap_clock_system(void);
 bool __wrap_process_list_children(uint32_t tid, size_t n_threads, struct id_list *out);

@@ -1,5 +1,5 @@
 /* The limits on what a mount's daemon keeps for each user. */
-#include "fs/sys/user_usage.h"
+#include "fs/host/sys/user_usage.h"
 #include "raftstore/base/buf.h"
 #include "tests/unit/support/test.h"
 

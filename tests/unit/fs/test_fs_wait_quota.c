@@ -1,5 +1,5 @@
 /* The limit on each user's blocking lock calls. */
-#include "fs/flock/wait_quota.h"
+#include "fs/locks/flock/wait_quota.h"
 #include "tests/unit/support/test.h"
 
 TEST(test_limit_refuses_only_new_calls_of_its_user)

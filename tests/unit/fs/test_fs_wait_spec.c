@@ -1,5 +1,5 @@
 /* The names of wait directories. */
-#include "fs/config/wait_spec.h"
+#include "fs/host/config/wait_spec.h"
 #include "tests/unit/support/test.h"
 
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* The supervisor's verdicts on real child processes, with simulated time. */
-#include "fs/supervisor/watchdog.h"
+#include "fs/program/supervisor/watchdog.h"
 #include "raftstore/base/clock.h"
 #include "tests/unit/support/test.h"
 

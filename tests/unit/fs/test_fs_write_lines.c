@@ -24,7 +24,7 @@ static const char *counted_strchr(const char *text, int c)
 #undef strchr
 #define memchr counted_memchr
 #define strchr counted_strchr
-#include "fs/command/write_lines.c"
+#include "fs/calls/command/write_lines.c"
 
 #define MIB (1u << 20)
 

@@ -1,8 +1,8 @@
-/* Unit tests of fs/command/write_command.c and raftstore/base/duration.c. */
+/* Unit tests of fs/calls/command/write_command.c and raftstore/base/duration.c. */
 
 #include <errno.h>
 
-#include "fs/command/write_command.h"
+#include "fs/calls/command/write_command.h"
 #include "raftstore/base/duration.h"
 #include "tests/unit/support/test.h"
 

@@ -1,6 +1,6 @@
 /* Tests the detection of callers that try one name after another, as mkstemp(3) does. */
 
-#include "fs/command/mkstemp_guard.h"
+#include "fs/calls/command/mkstemp_guard.h"
 #include "tests/unit/support/test.h"
 
 #include <stdio.h>

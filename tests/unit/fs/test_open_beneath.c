@@ -1,6 +1,6 @@
 /* Tests that both implementations of open_beneath() stay below their root and on its mount. */
 
-#include "fs/sys/open_beneath.h"
+#include "fs/host/sys/open_beneath.h"
 #include "tests/unit/support/support.h"
 #include "tests/unit/support/test.h"
 

@@ -1,6 +1,6 @@
 /* Tests which requests an ordinary user may send through a mount's proxy socket. */
 
-#include "fs/proxy/permissions.h"
+#include "fs/calls/proxy/permissions.h"
 #include "raftstore/wire/pack.h"
 #include "tests/unit/support/test.h"
 

@@ -1,7 +1,7 @@
 /* Tests that the lock table, the mount, the gateway and the CLI accept and reject the same lock
  * names. */
 
-#include "fs/inode/path.h"
+#include "fs/state/inode/path.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/lock/lock.h"

@@ -1,5 +1,5 @@
 /* Checks the table of Command fields against holdfast.proto and the mount's socket. */
-#include "fs/proxy/permissions.h"
+#include "fs/calls/proxy/permissions.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/command_fields.h"
 #include "tests/unit/support/test.h"

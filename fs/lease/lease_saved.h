@@ -1,9 +1,0 @@
-/* Serializes leases into the records that survive a daemon restart (fs/saved/saved.h). */
-#ifndef HOLDFAST_FS_LEASE_LEASE_SAVED_H
-#define HOLDFAST_FS_LEASE_LEASE_SAVED_H
-
-#include "fs/lease/lease_table.h"
-
-extern const struct saved_type lease_saved_type;
-
-#endif
