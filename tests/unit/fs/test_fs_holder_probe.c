@@ -7,7 +7,7 @@
 static struct lock_owner *holder;
 static uint32_t sent_op;
 
-/* ---- Stubs for flock/holder_probe.c ---- */
+/* ---- Stubs for fs/locks/flock/holder_probe.c ---- */
 
 struct lock_owner *lock_owner_with_text(const struct fs *fs, struct bytes text)
 {
