@@ -244,16 +244,6 @@ bool options_has_name(const char *names, const char *word)
     return false;
 }
 
-void options_add_names(struct buf *out)
-{
-    for (const struct option_row *row = rows; row->name != NULL; row++)
-        for (const char *name = row->name; *name != '\0'; name += strspn(name, ", ")) {
-            size_t n = strcspn(name, ",");
-            buf_printf(out, " %.*s", (int)n, name);
-            name += n;
-        }
-}
-
 void options_print_rows(void)
 {
     option_table_print(rows, "  ", '=');

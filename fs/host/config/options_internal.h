@@ -29,9 +29,6 @@ int options_wants_value(const char *name);
 /* Store a copy of a string option in *target.  Return: 0, or -EINVAL if the value is empty. */
 int options_set_text(const char *name, const char *value, char **target, char **ret_message);
 
-/* Append the name of every mount option, each preceded by a space. */
-void options_add_names(struct buf *out);
-
 /* Print the table of mount options for --help. */
 void options_print_rows(void);
 
