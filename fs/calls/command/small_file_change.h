@@ -67,7 +67,7 @@ void file_change_require(struct file_change *c, uint32_t needs, Hf__Command *com
 
 /* Make a WRITE conditional on the lock or lease under which the caller changes the file, if any.
  * Return: 0, or a positive errno if that hold is known to have ended. */
-int file_change_fence(struct file_change *c, Hf__Command *command);
+[[nodiscard]] int file_change_fence(struct file_change *c, Hf__Command *command);
 
 /* Return the errno of a change whose lock is lost: ESTALE, or ETIMEDOUT if the previous
  * daemon may have run it. */

@@ -10,7 +10,7 @@
  * a mount runs this check, also after a crash, and a refusal then ends the mount.
  *
  * Return: 0, or -EBADMSG after logging the reason. */
-int saved_check_compat(const struct records *r);
+[[nodiscard]] int saved_check_compat(const struct records *r);
 
 /* Like saved_check_compat(), before a live upgrade.  A refusal then leaves the old program running,
  * so this also refuses two leftovers of version 1.0.0 that cannot be restored unchanged:

@@ -25,12 +25,12 @@ struct send_options {
  *
  * @ret_handle: receives the handle for client_cancel(); may be NULL.
  * Return: 0 if `cb` will be called; otherwise a negative status, as client_command(). */
-int cluster_send(struct fs *fs,
-                 const Hf__Command *command,
-                 struct send_options options,
-                 client_result_cb cb,
-                 void *arg,
-                 uint64_t *ret_handle);
+[[nodiscard]] int cluster_send(struct fs *fs,
+                               const Hf__Command *command,
+                               struct send_options options,
+                               client_result_cb cb,
+                               void *arg,
+                               uint64_t *ret_handle);
 
 /* Send the command of a FUSE request, which from then on waits for the result or its timeout.  A
  * signal only cancels a command that has certainly not run, with LOCK_CANCELED.  `cb` is called
@@ -38,13 +38,13 @@ int cluster_send(struct fs *fs,
  *
  * @command: copied.
  * Return: 0, or a positive errno if nothing was sent, in which case `cb` is not called. */
-int cluster_request(struct fuse_request *request,
-                    const Hf__Command *command,
-                    client_result_cb cb,
-                    void *arg);
+[[nodiscard]] int cluster_request(struct fuse_request *request,
+                                  const Hf__Command *command,
+                                  client_result_cb cb,
+                                  void *arg);
 
 /* Send a command for which no FUSE request waits.  `cb` may be NULL.  Return: as cluster_request(). */
-int cluster_command(
+[[nodiscard]] int cluster_command(
     struct fs *fs, const Hf__Command *command, uint64_t timeout_ms, client_result_cb cb, void *arg);
 
 /* Release the hold with this token in the background, retrying until the cluster responds. */

@@ -40,7 +40,7 @@ pending_commands_find(struct fs *fs, uint32_t op, const char *path, const char *
 
 /* Take over a command that the previous daemon sent, so that `cb` receives its result. Return: as
  * client_claim(). */
-int pending_commands_claim(
+[[nodiscard]] int pending_commands_claim(
     struct fs *fs, struct pending_command *c, uint64_t timeout_ms, client_result_cb cb, void *arg);
 
 /* Free the index of the previous daemon's commands, if there is one. */

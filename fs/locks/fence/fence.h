@@ -44,6 +44,7 @@ bool fence_saw_loss(const struct fuse_request *r);
  *
  * @list: an empty list, to which change->fences may point afterwards.
  * Return: 0; -ESTALE if the lock on the changed file is lost; -EAGAIN if another one is. */
-int fence_change(struct fuse_request *r, Hf__Command *change, struct fence_list *list);
+[[nodiscard]] int
+fence_change(struct fuse_request *r, Hf__Command *change, struct fence_list *list);
 
 #endif

@@ -306,7 +306,7 @@ bool lock_owner_holds(const struct lock_owner *l);
 
 /* Return true if the owner's locks are still valid. If they are not, the caller must report the
  * loss to the program, because this call marks the program as notified. */
-bool lock_owner_check(struct lock_owner *l);
+[[nodiscard]] bool lock_owner_check(struct lock_owner *l);
 
 /* Return true if a process with this uid and ancestry may act for the lock owner. The rules are
  * those for leases (fs/state/lease/lease_table.h). */

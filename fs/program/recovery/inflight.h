@@ -69,7 +69,7 @@ void inflight_close(struct inflight *in);
  *
  * @killed: the previous daemon died of SIGKILL.
  * Return: 0, or -EBADMSG if a record is corrupt. */
-int inflight_restore(struct inflight *in, bool killed);
+[[nodiscard]] int inflight_restore(struct inflight *in, bool killed);
 
 /* Get the next restored request that the kernel still waits for, in the original order. The caller
  * processes it like the result of inflight_read().

@@ -12,7 +12,7 @@ void fs_save(struct fs *fs);
 /* Restore the previous daemon's state.  Call after fs_set_client() and before the first request.
  *
  * Return: 0, or -EBADMSG if the saved state is unusable. */
-int fs_restore(struct fs *fs);
+[[nodiscard]] int fs_restore(struct fs *fs);
 
 /* Finish recovery after the previous daemon's FUSE requests have been replayed: resolve its cluster
  * commands that belong to no replayed request, and check with the cluster that the locks are still

@@ -290,6 +290,7 @@ static void release(struct fs *fs, const Hf__Node *node, const Hf__Hold *h)
     command.token = h->token;
     /* Find the hold by its token, because its file may have been renamed since the query. */
     command.flags = LOCK_F_ANYWHERE;
+    /* After a failure, no process relies on the hold, which ends with the session. */
     (void)cluster_send(fs, &command, options, on_released, NULL, NULL);
 }
 

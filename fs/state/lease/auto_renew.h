@@ -41,14 +41,14 @@
  * @tid: the calling thread, as in a FUSE request.
  * @is_renewed: the lease is a lock file, so its caller is watched without the option too.
  * Return: 0; -ENOSPC if the request must be refused.  The reason is logged. */
-int auto_renew_admit(
+[[nodiscard]] int auto_renew_admit(
     struct lease_table *t, uid_t uid, uint32_t tid, bool is_renewed, struct lineage *ret_lineage);
 
 /* Handle the command `keep`, written to a lock file: renew the lease until `process` exits, and
  * then call lease_table.on_holder_gone().
  *
  * Return: 0; -ESRCH if the process has exited; -ENOSPC as for auto_renew_admit(). */
-int auto_renew_for_process(struct lease *h, struct process_id process);
+[[nodiscard]] int auto_renew_for_process(struct lease *h, struct process_id process);
 
 /* Tie a new lease to its creator's lifetime, on a mount with the option `autorenew`.
  * lease_table.on_holder_gone() is called once the creator has exited and no ancestor inherits the

@@ -302,7 +302,7 @@ bool leases_moved(struct lease *h, const char *path, uint64_t index, bool event)
 /* Call before sending a renewal with this TTL, which may make the lease expire earlier.
  *
  * Return: true if the caller must call leases_shortened() later, even if the outcome is unknown. */
-bool leases_shorten(struct lease *h, uint64_t ttl_ms);
+[[nodiscard]] bool leases_shorten(struct lease *h, uint64_t ttl_ms);
 void leases_shortened(struct lease *h, enum client_lease_outcome outcome);
 
 /* The only way to end a lease.  Unless the reason is LOSS_NONE, the end is queued as a loss, and the
