@@ -33,7 +33,7 @@ json_int_t cert_integer(const json_t *o, const char *name);
 
 /* Replace DIR/NAME atomically unless it has these contents.  An existing file keeps its owner and
  * mode, and a symbolic link is followed.  @mode: for a new file. */
-int cert_write(const char *dir, const char *name, const char *text, mode_t mode);
+[[nodiscard]] int cert_write(const char *dir, const char *name, const char *text, mode_t mode);
 
 /* Find this host's certificate directories, the node's first, or only that of --tls.
  * Return: their number. */
@@ -45,15 +45,15 @@ int cert_lock(void);
 void cert_unlock(int fd);
 
 /* Install the cluster's CAs as DIR/ca.crt, and remove the CRLs of other CAs. */
-int cert_write_trust(const char *dir, const char *trust);
+[[nodiscard]] int cert_write_trust(const char *dir, const char *trust);
 
 /* Read or replace the node's copy of the CA.  Writing also updates HOST_CA_DIR. */
 json_t *cert_authority_read(void);
-int cert_authority_write(const json_t *authority);
+[[nodiscard]] int cert_authority_write(const json_t *authority);
 
 /* Give the node the CA in HOST_CA_DIR, unless the node has a CA or another CA issued its
  * certificate. */
-int cert_authority_install(void);
+[[nodiscard]] int cert_authority_install(void);
 
 /* Return the directory in HOST_CA_DIR that records the certificate of `identity`. */
 char *cert_record_dir(const struct identity *identity);
@@ -105,8 +105,8 @@ int cert_enable_renewal(struct cli *cli);
 /* Copy recently seen certificates to HOST_CA_DIR, so that this host does not give their names or
  * node IDs to joining hosts.  That directory is imported into the registry, so the caller removes
  * the unrecorded certificates from the "list" responses first. */
-int cert_record(json_t *responses);
-int cert_record_one(const char *pem);
+[[nodiscard]] int cert_record(json_t *responses);
+[[nodiscard]] int cert_record_one(const char *pem);
 
 int cert_list(struct cli *cli);
 
@@ -135,7 +135,7 @@ json_t *cert_rejoin_respond(const json_t *request,
 
 /* Install the certificates of a response from cert_rejoin_respond().  The caller holds
  * cert_lock(). */
-int cert_rejoin_install(const json_t *response);
+[[nodiscard]] int cert_rejoin_install(const json_t *response);
 
 /* ---- cert_command.c -------------------------------------------------------------------------- */
 

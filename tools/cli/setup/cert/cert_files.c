@@ -161,7 +161,10 @@ static int write_ca_dir(const json_t *authority)
         RETURN_IF_FAILED(cert_write(HOST_CA_DIR, "previous.crt", old_crt, 0644));
         /* A join token pins the CA that signs. */
         AUTO_FREE char *dir = admission_invitations(HOST_CA_DIR);
-        invitation_remove_all(dir, cert_now_s());
+        int r = invitation_remove_all(dir, cert_now_s());
+        if (r < 0)
+            return cli_fail(EXIT_CANT_WRITE, "cannot remove the join tokens in %s: %s", dir,
+                            strerror(-r));
     }
     RETURN_IF_FAILED(cert_write(HOST_CA_DIR, "ca.key", key, 0600));
     RETURN_IF_FAILED(cert_write(HOST_CA_DIR, "ca.crt", cert_string(authority, "trust"), 0644));

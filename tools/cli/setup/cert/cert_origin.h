@@ -22,6 +22,6 @@ json_t *cert_origin_select(struct cert_client *c, json_t *responses);
 bool cert_origin_is_successor(const char *dir, const json_t *response);
 
 /* Update CERT_STATE_FILE in `dir` from a response that cert_origin_select() has returned. */
-int cert_origin_save(const char *dir, const json_t *response, json_int_t generation);
+[[nodiscard]] int cert_origin_save(const char *dir, const json_t *response, json_int_t generation);
 
 #endif

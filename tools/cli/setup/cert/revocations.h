@@ -18,8 +18,9 @@ void revocations_reconcile(struct identities *registry, const json_t *rows);
  * @addresses: NULL = the nodes that this host knows. */
 void revocations_sync(const char *addresses);
 
-/* Add the revocations in the data directory of a stopped node to the copy. */
-void revocations_recover(const char *data);
+/* Add the revocations in the data directory of a stopped node to the copy.
+ * Return: an exit code. */
+[[nodiscard]] int revocations_recover(const char *data);
 
 /* Record the keys that the data of this host's previous cluster has, and a restored cluster lacks.
  * A cluster that has removed a node would refuse them.  @tls: the node's certificate directory. */

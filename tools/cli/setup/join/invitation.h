@@ -56,7 +56,7 @@ int invitation_find(const char *dir,
 
 /* Remove all unexpired invitations.  This function takes invitation_lock() itself.
  * Return: 0, or a negative errno if any may remain. */
-int invitation_remove_all(const char *dir, int64_t now_s);
+[[nodiscard]] int invitation_remove_all(const char *dir, int64_t now_s);
 
 /* List the unexpired invitations in name order, and delete those that expired over a day ago.
  *

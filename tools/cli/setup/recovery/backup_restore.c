@@ -182,13 +182,14 @@ static int confirm(const struct backup_restore *r)
     char from[PATH_MAX], conf[PATH_MAX];
     for (unsigned i = 0; kept[i] != NULL; i++) {
         (void)snprintf(from, sizeof from, "%s/%s", b->dir, kept[i]);
-        if (access(kept[i], F_OK) == 0)
-            (void)unlink(from);
+        if (access(kept[i], F_OK) == 0 && unlink(from) < 0 && errno != ENOENT)
+            return cli_fail(EXIT_CANT_WRITE, "cannot remove %s: %s", from, strerror(errno));
     }
     /* node.conf comes last, because it marks the configuration as complete. */
     (void)snprintf(from, sizeof from, "%s" HOST_NODE_CONF, b->dir);
     (void)snprintf(conf, sizeof conf, "%s/node.conf", b->dir);
-    (void)rename(from, conf);
+    if (rename(from, conf) < 0 && errno != ENOENT)
+        return cli_fail(EXIT_CANT_WRITE, "cannot rename %s: %s", from, strerror(errno));
     for (unsigned i = 0; paths[i] != NULL; i++) {
         (void)snprintf(from, sizeof from, "%s/%s", b->dir, paths[i]);
         if (paths[i] != b->node.policy || access(paths[i], F_OK) < 0)

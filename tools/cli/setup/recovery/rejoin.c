@@ -142,7 +142,7 @@ static int change(struct cli *cli,
     join_commit();
     RETURN_IF_FAILED(host_stop_node(node));
     /* The old data can know later revocations, even of this node. */
-    revocations_recover(HOST_NODE_DATA);
+    RETURN_IF_FAILED(revocations_recover(HOST_NODE_DATA));
     revocations_sync(there->address);
     if (join_is_barred(IDENTITY_NODE, there->address))
         return join_fail_barred(IDENTITY_NODE);
