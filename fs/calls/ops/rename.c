@@ -146,10 +146,12 @@ static void on_file_renamed(struct file_change *c, int error)
         c->inode->is_moving = false;
     if (name != NULL)
         lock_file_ref(name);
-    if (left != NULL && error != 0)
+    if (left != NULL && error != 0) {
         leases_not_released(left);
-    else if (left != NULL)
+    } else if (left != NULL) {
+        left->is_published = true;
         leases_left(left);
+    }
     if (name != NULL && error == 0)
         lock_owners_leave_name(name);
     if (error == 0)

@@ -398,7 +398,9 @@ static const struct lease *find_ended(
     if (at == NULL)
         return NULL;
     TAILQ_FOREACH_REVERSE(h, &at->leases, lease_list, in_path) {
-        if (h->state == LEASE_LIVE || h->lost != is_lost || !is_worth_remembering(h))
+        bool has_left_path = h->is_published && h->left && !h->lost;
+        if (h->state == LEASE_LIVE || h->lost != is_lost || has_left_path ||
+            !is_worth_remembering(h))
             continue;
         if (n_checked++ == SEARCH_MAX)
             break;

@@ -94,7 +94,7 @@ struct lease {
      * are. */
     bool is_private;
     /* The lease's file was renamed to its final name, so the file stays after the holder exits,
-     * unless a signal killed the holder. */
+     * unless a signal killed the holder.  If that rename has ended the lease, `at` is the old name. */
     bool is_published;
     bool stores_text; /* Until a command, text goes to its file (fs/calls/command/lease_text.h). */
     bool holder_killed; /* A signal killed the holder.  Set for LEASE_UNHELD. */

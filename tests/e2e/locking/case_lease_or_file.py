@@ -142,6 +142,16 @@ def save_by_rename_leaves_a_file(a, b):
     expect_file(b, "lines", b"".join(b"%d\n" % i for i in range(1, 121)))
 
 
+def temporary_name_of_a_save_takes_text_again(a, b):
+    a.create("draft")
+    os.replace(a.path("draft"), a.path("saved"))
+    expect_errno((errno.ESTALE, errno.ENOENT), lambda: a.write("saved", b"renew\n"), "a renewal of the saved file")
+    expect_errno(errno.ENOENT, lambda: a.write("draft", b"renew\n"), "a renewal of the free name")
+    b.write("draft", b"data\n")
+    a.write("draft", b"release\n")
+    expect_file(b, "draft", b"release\n")
+
+
 def rename_to_a_lock_name_takes_a_lock(a, b):
     for host in a, b:
         host.create(host.mount.name, host.mount.name.encode())
@@ -232,7 +242,7 @@ def main(t):
         chmod_by_a_child_keeps_the_lease, save_by_rename_leaves_a_file, rename_to_a_lock_name_takes_a_lock,
         holder_replaces_its_lock_file, renewed_lease_stays_a_lease, only_a_long_write_turns_a_lease_into_a_file,
         copies_keep_their_data, short_copy_is_a_lease, late_command_leaves_no_file, command_with_a_token_is_not_text,
-        late_touch_leaves_no_file)))
+        late_touch_leaves_no_file, temporary_name_of_a_save_takes_text_again)))
 
 
 if __name__ == "__main__":
