@@ -43,6 +43,7 @@ class File:
     pin: int  # An O_PATH descriptor, which prevents the reuse of the inode number.
     is_stored: bool = False
     n_opens: int = 0
+    renamed_by: set[int] = field(default_factory=set)  # The mounts that have removed or replaced one of its names.
 
     @property
     def is_removed(self) -> bool:
@@ -62,6 +63,7 @@ class Descriptor:
     is_read_only: bool
     locks_name: bool  # It was opened on an unstored or locked file, so its lock can stay with the name.
     awaits_report: bool  # It was opened read-only on the lock of an unstored file, and has not read yet.
+    is_creator: bool  # It was opened on an unstored file, so its close can store that file.
     has_requested_lock: bool = False
 
     @property
@@ -171,6 +173,9 @@ class OrdinaryTrial:
                 not file or file.is_stored or is_creation for file in files)
         if d.process != step.process:
             return False
+        if step.op == "close" and d.is_creator and not d.has_requested_lock and (
+                d.file.renamed_by - {INITIAL_PROCESSES[d.process]}):
+            return False  # The close creates the name again, unless its mount has seen the file in between.
         if step.op == "close":  # Whether this close would store the file depends on the other descriptors' locks.
             return d.file.is_stored or d.has_requested_lock or d.file.n_opens == 1
         if d.file.is_removed:  # Such a descriptor can refer to the name again.
@@ -237,6 +242,8 @@ class OrdinaryTrial:
         if wanted.result < 0:
             return
         self.statistics.succeeded[step.op] += 1
+        for file in filter(None, files if step.op in ("rename", "unlink") else []):
+            file.renamed_by.add(INITIAL_PROCESSES[step.process])
         if step.op == "open":
             self.add_descriptor(step, (got.result, wanted.result))
         elif step.op == "close":
@@ -271,7 +278,7 @@ class OrdinaryTrial:
         state.descriptors[label] = Descriptor(
             step.process, self.workers(step.process), numbers, file, is_read_only,
             locks_name=not file.is_stored or any(holder.locks_name for holder in holders),
-            awaits_report=is_read_only and bool(holders) and not file.is_stored)
+            awaits_report=is_read_only and bool(holders) and not file.is_stored, is_creator=not file.is_stored)
 
     def forget_descriptor(self, label: str) -> None:
         state = self.state
