@@ -173,6 +173,7 @@ foreach name, args : {
   'sim-quick-late-binding': ['--seeds', '8607416-8607416', '--mounts'],
   'sim-quick-last-try-in-delay': ['--seeds', '70152-70152', '--mounts'],
   'sim-quick-unlink-while-stopping': ['--seeds', '80063-80063', '--mounts', '--cached-names'],
+  'sim-quick-truncation-while-stopping': ['--seeds', '38-38', '--mounts', '--lock-first'],
   'sim-quick-mkdir-in-delay': ['--seeds', '70347-70347', '--mounts'],
   'sim-quick-replayed-write-after-rename': ['--seeds', '70934-70934', '--mounts'],
   'sim-quick-lease-checked-after-outage': ['--seeds', '91907-91907', '--mounts'],

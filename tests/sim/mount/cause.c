@@ -565,6 +565,8 @@ static bool explains_operation(const struct refusal *r, int error)
     case FUSE_SETLKW:
         return explains_lock(r, error);
     case FUSE_OPEN:
+        if (error == ESTALE && (r->request->fi.flags & O_TRUNC) != 0 && r->process->may_be_stopping)
+            return true;
         return r->process->wait.is_used && explains_wait(r, error);
     case FUSE_GETLK:
         return error == ESTALE && explains_lock(r, error);
