@@ -4,6 +4,7 @@
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/level.h"
 #include "tests/sim/cable.h"
+#include "tests/sim/kernel.h"
 #include "tests/sim/site.h"
 
 #include <errno.h>
@@ -53,6 +54,7 @@ static void flush(struct client_conn *k)
 {
     if (k->cable != NULL && k->out.size > 0 && k->config.handler->on_write(k->config.arg) &&
         !k->site->is_dead) {
+        device_check_losses(k->site, "writes to a node");
         cable_send(k->cable, CABLE_APP, buf_bytes(&k->out));
         site_step(k->site);
     }

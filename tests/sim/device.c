@@ -4,6 +4,8 @@
  * fs/program/recovery/inflight.c uses a real descriptor, so the linker redirects read(2) and related calls
  * to this file (--wrap in meson.build). */
 #include "tests/sim/kernel.h"
+
+#include "fs/state/core/fs.h"
 #include "tests/sim/outage.h"
 
 #include "raftstore/base/buf.h"
@@ -370,6 +372,12 @@ static void take_cause_of_try(struct kernel_call *c)
         c->answer.error = c->cause != 0 ? c->cause : ETIMEDOUT;
 }
 
+void device_check_losses(const struct site *s, const char *what)
+{
+    if (s->kernel != NULL && !s->is_dead && !STAILQ_EMPTY(&s->kernel->fs->leases.losses))
+        world_fail(s->world, "mount %u %s before it has reported a loss", s->number, what);
+}
+
 static ssize_t device_write(struct kernel *k, const void *data, size_t size)
 {
     struct fuse_out_header head;
@@ -381,6 +389,7 @@ static ssize_t device_write(struct kernel *k, const void *data, size_t size)
     site_step(k->site);
     if (k->site->is_dead)
         return -ENODEV;
+    device_check_losses(k->site, "replies");
     assert(size >= sizeof head);
     assert(head.len == size);
     if (c == NULL)

@@ -203,6 +203,9 @@ void libfuse_process(struct kernel *k, const struct message *m);
 /* Free the daemon's state, including requests without a reply. */
 void libfuse_free(struct kernel *k);
 
+/* Fail if a mount does `what` while a loss is still queued, so that its job has had no signal. */
+void device_check_losses(const struct site *s, const char *what);
+
 /* ---- kernel.c ---- */
 
 /* The descriptor of a process, readable once it has ended. */

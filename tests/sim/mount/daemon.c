@@ -70,9 +70,9 @@ void daemon_serve(struct mount *m)
 static void on_turn(void *arg)
 {
     struct mount *m = arg;
-    if (m->daemon->client != NULL)
-        (void)loss_queue_finish(&m->daemon->fs);
-    settle(m);
+    settle(m); /* A daemon can save its state before it sends the queued commands. */
+    if (m->daemon->client != NULL && loss_queue_finish(&m->daemon->fs))
+        settle(m);
     if (m->daemon->records != NULL) /* Otherwise on_freed() has freed the descriptors. */
         mount_check_descriptors(m);
     if (m->daemon->client != NULL && !m->site.is_dead)
