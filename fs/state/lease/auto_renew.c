@@ -99,7 +99,7 @@ static void release_unheld(struct lease *h)
     auto_renew_stop(h);
     h->is_unheld = true; /* Until the release is sent, so that a restarted daemon sends it. */
     lease_changed(h);
-    client_lease_keep(h->deadline, is_needed(h));
+    client_lease_keep(h->deadline, true); /* A `keep` in this turn can still adopt the lease. */
     if (!is_needed(h))
         (void)lease_effect_add(h, LEASE_UNHELD);
 }
