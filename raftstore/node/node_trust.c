@@ -104,15 +104,26 @@ static bool is_key_revoked(struct node *n, const char *key)
     return json_object_get(n->trust.revoked_keys, key) != NULL;
 }
 
+static bool has_successor(const struct lock_table *t, struct bytes name)
+{
+    const struct registry_record *r = registry_next(t, name, bytes_str(""));
+    for (; r != nullptr && bytes_equal(r->name, name); r = registry_after(r))
+        if (is_replaced_node(r))
+            return true;
+    return false;
+}
+
 bool node_is_retired(const struct node *n, uint64_t id)
 {
     char node[32], mark[32];
     const struct lock_table *t = replica_table(n->replica);
     (void)snprintf(node, sizeof node, "node/%" PRIu64, id);
     (void)snprintf(mark, sizeof mark, REGISTRY_RETIRED "%" PRIu64, id);
-    /* The mark precedes the removal, which can still be refused. */
+    /* The mark precedes the removal and is permanent, but the removal can still be refused.  If
+     * `holdfast cluster replace-disk` removes the node later, its host stays in the cluster. */
     return registry_find(t, bytes_str(mark), bytes_str("")) != nullptr && !node_is_member(n, id) &&
-           registry_state(t, bytes_str(node), bytes_str("")) >= REGISTRY_REMOVED;
+           registry_state(t, bytes_str(node), bytes_str("")) >= REGISTRY_REMOVED &&
+           !has_successor(t, bytes_str(node));
 }
 
 static bool has_retired_host(const struct node *n)

@@ -161,6 +161,8 @@ def main(t):
         op.type("a", "holdfast cluster create")
         op.refused("a", REPLACE, 1, "has 1 voter")
         op.refused("b", REPLACE, 1, "has no node")
+        # hosts_keep_their_rights() checks that the later replacement of node 1 does not complete this removal.
+        op.refused("a", "holdfast member remove 1", 1, "cannot be removed")
         for host in "bc":
             op.type(host, op.invite("node"))
         op.type("a", f"mkdir offline && cp {CA}/ca.* offline && holdfast cert offline client/unrecorded --force && "
