@@ -33,11 +33,59 @@ def faults_change_no_result(site):
         equal(first.end(0), "", "the messages of the first run")
         equal((second.communicate(timeout=SECONDS)[1], second.returncode), ("", 3), "the result of the second run")
         equal(site.show("pay/lossy"), {"holds": [], "n_waiters": 0}, "the lock after both runs")
-    url = LossyProxy(site.gateway.port, on_alternate_requests(LOSE_RESPONSE)).url
+    url = lossy_url(site, LOSE_RESPONSE)
     token = site.ok("acquire", "pay/lossy", "--ttl", "1h", url=url).strip()
     site.ok("renew", "pay/lossy", "--token", token, url=url)
     site.ok("release", "pay/lossy", "--token", token, url=url)
     equal(site.holds("pay/lossy"), [], "the holds after the release")
+
+
+def lossy_url(site, fault):
+    return LossyProxy(site.gateway.port, on_alternate_requests(fault)).url
+
+
+def retried_release_reports_a_loss(site):
+    def lease():
+        return site.ok("acquire", "pay/lost", "--ttl", "1h").strip()
+
+    for fault in LOSE_REQUEST, LOSE_RESPONSE, REPEAT:
+        token = lease()
+        site.ok("release", "pay/lost", "--token", token, url=lossy_url(site, fault))
+        site.refused(1, "not held", "release", "pay/lost", "--token", token, url=lossy_url(site, fault))
+        for options in (), ("--now",):
+            token = lease()
+            site.cluster.cli("break", "pay/lost", "--token", token, *options)
+            site.refused(1, "not held", "release", "pay/lost", "--token", token, url=lossy_url(site, fault))
+            equal(site.holds("pay/lost"), [], "the holds after the release of a broken lease")
+
+    token = site.cluster.cli("acquire", "pay/lost", "--ttl", "1h").stdout.strip()
+    site.refused(77, "another login", "release", "pay/lost", "--token", token, url=lossy_url(site, LOSE_RESPONSE))
+    site.cluster.cli("release", "pay/lost", "--token", token)
+
+    token = site.ok("acquire", "pay/lost", "--ttl", "1s", "--wait", "60s").strip()
+    wait_for("the expiry", SECONDS, lambda: not site.holds("pay/lost"))
+    successor = lease()
+    site.refused(1, "pay/lost", "release", "pay/lost", "--token", token, url=lossy_url(site, LOSE_REQUEST))
+    equal([h["token"] for h in site.holds("pay/lost")], [int(successor)], "the holds after a late release")
+    site.ok("release", "pay/lost", "--token", successor)
+
+
+def retry_without_a_receipt_reports_an_unknown_outcome(site):
+    """The cluster remembers neither a break nor a release by owner."""
+    pool = "--any", "--owner", "me", "pay/slot1", "pay/slot2"
+    site.refused(75, "earlier attempt", "release", "pay/slot1", "--owner", "me", url=lossy_url(site, LOSE_REQUEST))
+    for fault, status in (LOSE_REQUEST, 0), (LOSE_RESPONSE, 75):
+        site.ok("acquire", "pay/slot2", "--owner", "me", "--ttl", "1h")
+        site.refused(status, "", "release", *pool, url=lossy_url(site, fault))
+        equal(site.holds("pay/slot2"), [], "the holds after the release of a pool")
+
+    token = int(site.ok("acquire", "pay/slot1", "--ttl", "1h"))
+    login = site.cluster.cli("user", "add", "team", "--path", "pay").stdout.strip()
+    team = {"login": None, "variables": {"HOLDFAST_BASIC_AUTH": login}}
+    wait_for("the new login", SECONDS, lambda: site.start("show", "pay/slot1", **team).wait() == 0)
+    for name, wrong in ("pay/slot1", token + 1), ("pay/slot2", token):
+        site.refused(75, "earlier attempt", "break", name, "--token", wrong, url=lossy_url(site, LOSE_REQUEST), **team)
+    site.refused(0, "will be free", "break", "pay/slot1", "--token", token, url=lossy_url(site, LOSE_RESPONSE), **team)
 
 
 def late_copies_change_nothing(site):
@@ -116,7 +164,9 @@ def rotated_token_is_read_again(t, site):
 def main(t):
     dns = DnsServer(t)
     site = Site(t)
-    for part in faults_change_no_result, late_copies_change_nothing, break_needs_no_renewal, trace_headers_are_sent:
+    for part in (faults_change_no_result, retried_release_reports_a_loss,
+                 retry_without_a_receipt_reports_an_unknown_outcome, late_copies_change_nothing, break_needs_no_renewal,
+                 trace_headers_are_sent):
         part(site)
     job_survives_a_dns_outage(site, dns)
     rotated_token_is_read_again(t, site)
