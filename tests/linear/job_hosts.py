@@ -1,6 +1,8 @@
 """Two further mounts for job_client.py.  No fault pauses or kills them, because such a mount can stop no job."""
+import contextlib
 import os
-from collections.abc import Callable
+import signal
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -16,7 +18,7 @@ FIRST_UID = 28000
 
 
 class JobHosts:
-    def __init__(self, rig: "Rig", hosts: tuple[str, ...]) -> None:
+    def __init__(self, rig: "Rig", hosts: tuple[str, ...], log_directory: str) -> None:
         self.mounts: list[Mount] = []
         self.clients: list[Process] = []
         self.pool = ThreadPoolExecutor(len(LOCKS))
@@ -30,7 +32,7 @@ class JobHosts:
             for lock in LOCKS.values():
                 os.makedirs(directory := os.path.dirname(mount.path(lock)), exist_ok=True)
                 os.chmod(directory, 0o777)
-            log = Path(rig.directory, name + SUFFIX)
+            log = Path(log_directory, name + SUFFIX)
             log.touch()
             argv = [Path(__file__).with_name("job_client.py"), program, mount.dir, FIRST_UID + number, ttl_ms,
                     rig.options.seed, log]
@@ -50,6 +52,19 @@ class JobHosts:
                 check(status in (0, 1, 32), f"{mount.name} exited with {status}: {mount.process.last_text()[-500:]}")
                 mount.process.expected = True
                 mount.spawn()
+
+    @contextlib.contextmanager
+    def paused(self) -> Iterator[None]:
+        """Finish the operator's commands, and start no further job."""
+        while self.commands:
+            self.commands.pop().result()
+        for client in self.clients:
+            client.signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            for client in self.clients:
+                client.signal(signal.SIGCONT)
 
     def stop(self) -> None:
         self.pool.shutdown(cancel_futures=True)

@@ -153,7 +153,7 @@ class Rig:
         self.start_helpers(self.c.addresses())
         self.start_run_users(getattr(self.options, "run_users", 0))
         if getattr(self.options, "jobs", False):
-            self.job_hosts = JobHosts(self, MOUNTS[:2])
+            self.job_hosts = JobHosts(self, MOUNTS[:2], self.directory)
         if self.login_gateways and self.options.users:
             self.start_user_client()
         for i in range(self.options.workers):
@@ -405,7 +405,7 @@ class Rig:
         return any(' lost" ' in line and line.endswith(f" pid={p.pid}") for line in log.splitlines())
 
     def stop_clients(self):
-        if self.job_hosts:
+        if self.job_hosts and getattr(self.options, "jobs", False):  # The soak test keeps its own between parts.
             self.job_hosts.stop()
             self.job_hosts = None
         for p, _, _ in self.workers:
