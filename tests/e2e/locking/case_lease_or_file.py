@@ -102,6 +102,18 @@ def only_symlinks_with_lock_names_are_locks(a, b):
         expect_errno(errno.EPERM, lambda: b.unlink(name), f"unlink of {name} from the other host")
 
 
+def ordinary_symlink_cannot_be_locked_by_name(a, b):
+    """flock follows the link, so a lock of the link itself would exclude nobody."""
+    early = b.open("link", CREATE)
+    a.write("target", b"data\n")
+    os.symlink("target", a.path("link"))
+    for spec in "0", "5s", "forever,shared":
+        expect_errno(errno.ELOOP, lambda: b.open(f".wait={spec}/link", os.O_RDWR), f"an open in .wait={spec}")
+    expect_errno(errno.ELOOP, lambda: fcntl.flock(early, fcntl.LOCK_EX), "flock of a descriptor of the free name")
+    b.open(".wait=0/target", os.O_RDWR)
+    expect_locked(a.open("link", os.O_RDWR), "flock through the link")
+
+
 def lock_turns_a_lease_into_a_file(a, b):
     for name in "job", "job.lock":
         fd = a.open(name, EXCL)
@@ -242,7 +254,8 @@ def main(t):
         chmod_by_a_child_keeps_the_lease, save_by_rename_leaves_a_file, rename_to_a_lock_name_takes_a_lock,
         holder_replaces_its_lock_file, renewed_lease_stays_a_lease, only_a_long_write_turns_a_lease_into_a_file,
         copies_keep_their_data, short_copy_is_a_lease, late_command_leaves_no_file, command_with_a_token_is_not_text,
-        late_touch_leaves_no_file, temporary_name_of_a_save_takes_text_again)))
+        late_touch_leaves_no_file, temporary_name_of_a_save_takes_text_again,
+        ordinary_symlink_cannot_be_locked_by_name)))
 
 
 if __name__ == "__main__":
