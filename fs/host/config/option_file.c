@@ -7,7 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define COMMA_ADVICE "; if the preceding comma is part of a value, quote that value"
+static const char *comma_advice(const struct config_line *line)
+{
+    return line->follows_value ? "; if the preceding comma is part of a value, quote that value"
+                               : "";
+}
 
 /* Return the error message (malloc()ed) for a line that options_set() does not recognize. */
 static char *explain_name(const struct config_line *line)
@@ -27,16 +31,19 @@ static char *apply_line(struct options *o, const struct config_file *file, unsig
     unsigned before = config_file_repeats(file, index);
     char *message = NULL;
     if (line->wrong != NULL)
-        return xstrdup(line->wrong);
+        return xasprintf("%s%s", line->wrong, comma_advice(line));
     if (options_has_name("config, remount", line->name))
         return xasprintf("'%s' is for the command line only", line->name);
     if (before != 0)
         return xasprintf("'%s' is on line %u already", line->name, before);
-    if (strcmp(line->name, "source") == 0)
+    if (strcmp(line->name, "source") == 0) {
         (void)options_set_text("source", line->value != NULL ? line->value : "", &o->source,
                                &message);
-    else if (options_set(o, line->name, line->value, &message) == -ENOENT)
-        message = explain_name(line);
+    } else if (options_set(o, line->name, line->value, &message) == -ENOENT) {
+        char *why = explain_name(line);
+        message = xasprintf("%s%s", why, comma_advice(line));
+        free(why);
+    }
     return message;
 }
 
@@ -46,8 +53,8 @@ int options_take_file(struct options *o, const struct config_file *file, char **
     for (unsigned i = 0; i < file->n_lines; i++) {
         char *message = apply_line(o, file, i);
         if (message != NULL)
-            r = options_refuse(ret_message, "%s:%u: %s%s", file->path, file->lines[i].number,
-                               message, file->lines[i].follows_value ? COMMA_ADVICE : "");
+            r = options_refuse(ret_message, "%s:%u: %s", file->path, file->lines[i].number,
+                               message);
         free(message);
     }
     return r;
