@@ -62,8 +62,8 @@ class SelectionTest(unittest.TestCase):
             self.assertEqual(check.changed_unit_tests(jobs, ["tests/test_edited.c"], Path(build)), jobs[:1])
 
     def test_linters_get_the_changed_files(self):
-        jobs = {job.name: job.command for job in check.linters_for(["fs/program/daemon/daemon.c", "fs/deleted.c"])}
-        self.assertEqual({jobs[name][-1] for name in ("lint/format", "lint/clang-tidy")}, {"fs/program/daemon/daemon.c"})
+        jobs = {job.name: job.command for job in check.linters_for(["fs/main.c", "fs/deleted.c"])}
+        self.assertEqual({jobs[name][-1] for name in ("lint/format", "lint/clang-tidy")}, {"fs/main.c"})
         self.assertNotIn("lint/clients", jobs)
 
     def test_changes_include_commits_of_the_branch_edits_and_new_files(self):

@@ -1,6 +1,7 @@
 """The kernel repeats every LOOKUP that overlaps a CREATE in its directory and gets ENOENT.
 
-The mount relies on this rule (fs/report/cache/absent_name.h).  These tests check the running kernel, without Holdfast."""
+The mount relies on this rule (fs/report/cache/absent_name.h).  These tests check the running kernel, without
+Holdfast."""
 import contextlib
 import errno
 import os

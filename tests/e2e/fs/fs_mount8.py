@@ -10,7 +10,8 @@ from mountlib import free_ports, is_mounted, need, program, remove
 OPTIONS = None
 
 # Scripts that have used a file unmount lazily, because the daemon can keep the mount busy for an instant
-# (fs/report/watch/inotify_thread.h). mount(8) looks for helpers only in /sbin, so they are placed there for this script only.
+# (fs/report/watch/inotify_thread.h). mount(8) looks for helpers only in /sbin, so they are placed there for this
+# script only.
 PREPARE = """
 set -eu
 cd "$BASE"

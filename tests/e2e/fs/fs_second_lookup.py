@@ -1,4 +1,6 @@
-"""One read serves both LOOKUPs of a cached name that has become free, and no later call (fs/report/cache/absent_name.h)."""
+"""One read serves both LOOKUPs of a cached name that has become free, and no later call.
+
+See fs/report/cache/absent_name.h."""
 import fcntl
 import os
 import time

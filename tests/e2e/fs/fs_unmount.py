@@ -1,6 +1,7 @@
 """The mount daemon's own system calls on its mount must not make umount(2) fail with EBUSY.
 
-Before Linux 6.18, a thread of the daemon looks up a file 50 ms after its last close (fs/report/watch/inotify_thread.h)."""
+Before Linux 6.18, a thread of the daemon looks up a file 50 ms after its last close
+(fs/report/watch/inotify_thread.h)."""
 import os
 import subprocess
 
