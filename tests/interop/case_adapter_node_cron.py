@@ -1,14 +1,15 @@
 #!/usr/bin/python3
-"""The guide's setup for node-cron passes the adapters' table, with inline and with background tasks.
+"""The guide's setup for node-cron passes the adapters' table, with inline tasks and with tasks in worker threads.
 
-A background task's lock also ends in the cases that node-cron does not report, but never while its process works."""
+The adapter gets only the members of a task that node-cron declares, and refuses background tasks."""
 # seconds: 80
 # sanitized: no
-# variants: inline background
+# variants: inline worker
 import os
+import re
 import signal
 
-from adapter_table import RELEASE_S, Row, check_renewals, is_running, process_status, run_rows, wait_skips
+from adapter_table import RELEASE_S, Row, check_renewals, run_rows, wait_skips
 from client_schedulers import AWAITED_WORK, node_cron
 from cluster import check, equal, run_case, wait_for
 from frameworks import LIMIT_S, inline_code
@@ -30,6 +31,21 @@ LOG_START = 'task.on("execution:started", () => console.log("task started"));\n'
 LOG_END = """
 task.on("task:stopped", () => console.log("task stopped"));
 task.on("execution:finished", () => console.log("task finished"));
+"""
+# Replaces each listed task with a view that throws if the adapter reads a member other than those in the argument.
+ONLY_MEMBERS = """
+const members = new Set(%s), getTasks = cron.getTasks;
+const view = (task) => new Proxy({}, {
+  has: (_, member) => { throw new Error(`the adapter probes for ${member}`); },
+  get: (_, member) => {
+    if (!members.has(member)) throw new Error(`the adapter reads the private member ${member}`);
+    return typeof task[member] === "function" ? task[member].bind(task) : task[member];
+  },
+});
+cron.getTasks = () => {
+  console.log("tasks listed");
+  return new Map([...getTasks()].map(([id, task]) => [id, view(task)]));
+};
 """
 
 
@@ -104,90 +120,84 @@ class Inline(Row):
         wait_release(app)
         equal(app.runs(), [], "the runs of the stopped task")
 
-
-class Background(Inline):
-    name = "background"
-
-    def command(self, app, host, at_least, work=AWAITED_WORK, setup=""):
-        (app.root / host / "report.cjs").write_text(f"{setup}\nexports.task = {work};\n")
-        return node_cron(app, app.root / host, at_least, inline_code("require.resolve"))
-
-    def killed_worker_releases_the_lock(self):
-        # node-cron does not restart the task's process, so the scheduler needs other work to stay alive.
-        app = self.application("killed")
-        argv = self.command(app, "a", 1)
-        edit_main(app, "process.on(", "setInterval(() => {}, 1000);\nprocess.on(")
-        scheduler, worker = self.launch_long_run(app, argv)
-        wait_skips(self.start(app, "b"), 2)
-        os.kill(worker, signal.SIGKILL)
-        app.wait_runs(2, "long-runs")
-        check(scheduler.alive(), "the scheduler exited with its worker")
-
-    def launch_long_run(self, app, argv):
-        """Return the scheduler and the ID of the task's process."""
-        app.long.touch()
-        scheduler = self.launch(app, "a", argv)
-        app.wait_runs(1, "long-runs")
-        return scheduler, int(process_status(app.task_pid("a"))[1])
-
-    def test_any_exit_of_the_process_releases_the_lock(self):
-        # node-cron emits no event for the first two.
-        for number in signal.SIGTERM, signal.SIGUSR2, signal.SIGKILL:
-            app = self.application(number.name)
-            argv = self.command(app, "a", 1, setup='process.on("SIGUSR2", () => process.exit(0));')
-            scheduler, worker = self.launch_long_run(app, argv)
-            os.kill(worker, number)
-            scheduler.check_exit()
-            wait_release(app)
-
-    def test_es_module_releases_the_lock_of_a_dead_task(self):
+    def test_es_module_runs_the_task(self):
         app = self.application("esm")
         self.command(app, "a", 1)
         edit_main(app, 'const cron = require("node-cron");', "")
         (app.root / "a/main.mjs").write_text(AS_ES_MODULE + (app.root / "a/main.cjs").read_text())
-        _, worker = self.launch_long_run(app, ["node", "main.mjs"])
-        os.kill(worker, signal.SIGKILL)
-        wait_release(app)
+        self.launch(app, "a", ["node", "main.mjs"])
+        app.wait_runs(2)
 
-    def test_process_that_survives_its_stop_keeps_the_lock(self):
+    def test_adapter_uses_only_the_declared_members_of_a_task(self):
+        app = self.application("public")
+        argv = self.command(app, "a", 1)
+        declarations = (app.root / "a/node_modules/node-cron/dist/node-cron.d.ts").read_text()
+        interface = re.search(r"^interface ScheduledTask {(.*?)^}", declarations, re.M | re.S)[1]
+        edit_main(app, "process.on(", ONLY_MEMBERS % re.findall(r"^ +(\w+)", interface, re.M) + "process.on(")
+        scheduler = self.launch(app, "a", argv)
+        wait_for("two runs", LIMIT_S, lambda: len(app.runs()) >= 2 or "the adapter " in scheduler.text())
+        check("the adapter " not in scheduler.text(), f"the adapter uses a private member: {scheduler.text()}")
+        check("tasks listed" in scheduler.text(), "the adapter does not call getTasks(); update the test")
+
+
+class InWorker(Inline):
+    name = "worker"
+
+    def command(self, app, host, at_least, work=AWAITED_WORK):
+        (app.root / host / "report.cjs").write_text(f"exports.task = {work};\n")
+        task = 'require("./coordinator.cjs").' + inline_code('inWorker(require.resolve(')
+        return node_cron(app, app.root / host, at_least, task)
+
+    def launch_long_run(self, app, argv):
+        app.long.touch()
+        self.launch(app, "a", argv)
+        app.wait_runs(1, "long-runs")
+
+    def test_background_task_is_refused(self):
+        app = self.application("background")
+        (app.root / "a/report.cjs").write_text(f"exports.task = {AWAITED_WORK};\n")
+        scheduler = self.launch(app, "a", node_cron(app, app.root / "a", 1, 'require.resolve("./report.cjs")'))
+        wait_for("the refusal", LIMIT_S, lambda: "it is a background task" in scheduler.text() or app.runs())
+        wait_skips(scheduler, 2)
+        equal((app.runs(), app.locks()), ([], []), "the runs and the locks of a background task")
+        check("inWorker(" in scheduler.text(), f"the error names no remedy: {scheduler.text()}")
+        equal(len(scheduler.children()), 1, "the number of the task's processes")
+        scheduler.shut_down()
+
+    def test_any_end_of_the_thread_releases_the_lock(self):
+        for name, end, report in (("exit", "process.exit(0)", "task finished"),
+                                  ("status", "process.exit(3)", "exited with status 3"),
+                                  ("throw", 'throw new Error("no report")', "no report"),
+                                  ("timer", "setInterval(() => {}, 1000)", "task finished"),
+                                  ("unsettled", "return new Promise(() => {})", "exited with status 13")):
+            app = self.application(name)
+            argv = self.command(app, "a", 1, f"() => {{ ({BLOCKING_WORK})(); {end}; }}")
+            edit_main(app, "process.on(", LOG_END + "process.on(")
+            scheduler = self.launch(app, "a", argv)
+            app.wait_runs(2)
+            check(report in scheduler.text(), f"the log of {app.name} does not contain {report!r}: {scheduler.text()}")
+            self.kill_schedulers()
+
+    def test_blocked_thread_keeps_the_lock_after_the_timeout_of_a_shutdown(self):
         app = self.application("survivor")
-        setup = 'process.on("SIGTERM", () => setImmediate(process.exit));'
-        argv = self.command(app, "a", 1, BLOCKING_WORK, setup)
-        scheduler, worker = self.launch_long_run(app, argv)
+        argv = self.command(app, "a", 1, BLOCKING_WORK)
+        edit_main(app, "cron.shutdown()", 'cron.shutdown(1).then(() => console.log("shutdown returned"))')
+        self.launch_long_run(app, argv)
+        scheduler = self.schedulers[-1]
         self.stop(scheduler)
-        rival = self.start(app, "b")
-        wait_for("node-cron to signal the process", LIMIT_S, lambda: "Stop operation timed out" in scheduler.text())
-        wait_skips(rival, 2)
-        check(is_running(worker), "the task's process has exited")
-        equal(app.runs(), ["a"], "the runs while the process works")
+        wait_for("the end of the shutdown", LIMIT_S, lambda: "shutdown returned" in scheduler.text())
+        wait_skips(self.start(app, "b"), 3)
+        equal(app.runs(), ["a"], "the runs while the thread works")
         app.long.unlink()
         scheduler.check_exit()
-        wait_for("a run on the other host", LIMIT_S, lambda: "b" in app.runs())
+        wait_for("a run on the other host", RELEASE_S, lambda: "b" in app.runs())
 
-    def test_lock_that_is_granted_too_late_is_released(self):
-        app = self.application("slow")
-        argv = self.command(app, "a", 1)
-        # The first acquisition returns only after node-cron has stopped waiting for it.
-        edit_main(app, "process.on(", """
-const timedOut = new Promise((resolve) => task.on("execution:skipped", (skip) => {
-  if (skip.reason === "coordinator-error") resolve();
-}));
-const lock = Client.prototype.lock;
-Client.prototype.lock = async function (...parts) {
-  const granted = await lock.apply(this, parts);
-  await timedOut;
-  return granted;
-};
-process.on(""")
-        self.launch(app, "a", argv)
-        app.wait_runs(1)
-
-    def test_background_task_renews_the_lock_during_a_blocking_call(self):
-        blocked, background = self.application("blocked"), self.application("remedy")
+    def test_lock_is_renewed_during_a_blocking_call(self):
+        blocked, worker = self.application("blocked"), self.application("remedy")
         self.launch_long_run(blocked, node_cron(blocked, blocked.root / "a", 1, BLOCKING_WORK))
-        self.launch_long_run(background, self.command(background, "a", 1, BLOCKING_WORK))
-        check_renewals(blocked, background)
+        self.launch_long_run(worker, self.command(worker, "a", 1, BLOCKING_WORK))
+        check_renewals(blocked, worker)
 
 
 if __name__ == "__main__":
-    run_case(lambda t: run_rows(t, {"inline": Inline, "background": Background}[t.arguments[0]]))
+    run_case(lambda t: run_rows(t, {"inline": Inline, "worker": InWorker}[t.arguments[0]]))
