@@ -10,7 +10,6 @@ import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
-import java.util.regex.Pattern;
 import net.javacrumbs.shedlock.core.ExtensibleLockProvider;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
@@ -25,10 +24,9 @@ import net.javacrumbs.shedlock.core.SimpleLock;
  * and logs a warning. Always unlock, and use {@code lockAtLeastFor} to keep a lock for a fixed time. {@code extend}
  * replaces {@code lockAtMostFor}, and can lengthen but not shorten {@code lockAtLeastFor}.
  *
- * <p>A task that runs through {@code @SchedulerLock} or {@code DefaultLockingTaskExecutor} is interrupted if it loses
- * its lock. Other code that calls {@link #lock}, including your own wrapper of this provider, is never interrupted,
- * because it may pass the lock to another thread and continue with unrelated work. After a loss, {@code extend} returns
- * an empty result, and {@code unlock} throws {@link LockLostException}.
+ * <p>ShedLock does not tell a provider which thread works under a lock, so choose {@link #interrupting} or {@link
+ * #nonInterrupting}. With either, after a loss, {@code extend} returns an empty result, and {@code unlock} throws
+ * {@link LockLostException}.
  *
  * <p>In Spring, declare the client with {@code @Bean(destroyMethod = "")}. Otherwise Spring can close the client, and
  * thereby end its locks, while the scheduler still waits for running tasks.
@@ -36,31 +34,17 @@ import net.javacrumbs.shedlock.core.SimpleLock;
 public final class HoldfastLockProvider implements ExtensibleLockProvider {
     private static final System.Logger LOG = System.getLogger(HoldfastLockProvider.class.getName());
     private static final Duration AT_LEAST_MIN = Duration.ofMillis(100);
-    private static final String EXECUTOR = "net.javacrumbs.shedlock.core.DefaultLockingTaskExecutor";
-    /** ShedLock's wrappers and Spring's proxies, which forward both lock and unlock on the calling thread. */
-    private static final Pattern FORWARDERS = Pattern.compile(
-            "(net\\.javacrumbs\\.shedlock\\.(support|util)|org\\.springframework\\.aop|jdk\\.proxy\\d+)\\..*");
+    private static final Duration DEFAULT_TTL = Duration.ofSeconds(30);
 
     private final HoldfastClient client;
     private final String directory;
     private final Duration ttl;
-    private final boolean interruptOverdue;
+    private final Interrupts interrupts;
     private final Map<String, LockOptions> periodic; // By the name of the task.
 
-    /**
-     * Creates a provider whose locks are in {@code directory} and have a TTL of 30 seconds. Give each service its own
-     * directory, because tasks with the same name in one directory exclude each other.
-     */
-    public HoldfastLockProvider(HoldfastClient client, String directory) {
-        this(client, directory, Duration.ofSeconds(30));
-    }
+    private enum Interrupts { NEVER, ON_LOSS, ON_LOSS_OR_OVERDUE }
 
-    /** Creates a provider whose locks are in {@code directory}. A killed task keeps its lock for up to {@code ttl}. */
-    public HoldfastLockProvider(HoldfastClient client, String directory, Duration ttl) {
-        this(client, directory, ttl, false, Map.of());
-    }
-
-    private HoldfastLockProvider(HoldfastClient client, String directory, Duration ttl, boolean interruptOverdue,
+    private HoldfastLockProvider(HoldfastClient client, String directory, Duration ttl, Interrupts interrupts,
             Map<String, LockOptions> periodic) {
         if (Objects.requireNonNull(directory, "directory").isBlank()) {
             throw new IllegalArgumentException(
@@ -69,15 +53,37 @@ public final class HoldfastLockProvider implements ExtensibleLockProvider {
         this.client = Objects.requireNonNull(client, "client");
         this.directory = directory;
         this.ttl = Objects.requireNonNull(ttl, "ttl");
-        this.interruptOverdue = interruptOverdue;
+        this.interrupts = interrupts;
         this.periodic = periodic;
+    }
+
+    /**
+     * Creates a provider that interrupts the thread that acquired a lock if that lock is lost. Use it with {@code
+     * SchedulerLock} annotations and {@code LockingTaskExecutor}, which lock, run the task and unlock on one thread.
+     * Give each service its own {@code directory}, because tasks with the same name in it exclude each other.
+     */
+    public static HoldfastLockProvider interrupting(HoldfastClient client, String directory) {
+        return new HoldfastLockProvider(client, directory, DEFAULT_TTL, Interrupts.ON_LOSS, Map.of());
+    }
+
+    /**
+     * Creates a provider that interrupts no thread. Use it in code that passes a lock to another thread, where an
+     * interrupt would abort unrelated work. Both kinds of provider exclude each other in the same {@code directory}.
+     */
+    public static HoldfastLockProvider nonInterrupting(HoldfastClient client, String directory) {
+        return new HoldfastLockProvider(client, directory, DEFAULT_TTL, Interrupts.NEVER, Map.of());
+    }
+
+    /** Returns a provider with which a killed task keeps its lock for up to {@code time}, instead of 30 seconds. */
+    public HoldfastLockProvider withTtl(Duration time) {
+        return new HoldfastLockProvider(client, directory, time, interrupts, periodic);
     }
 
     /** Returns a provider that runs the named task at most once in each period. See {@link LockOptions#every}. */
     public HoldfastLockProvider withPeriod(String task, Duration every, Duration offset) {
         var tasks = new HashMap<>(periodic);
         tasks.put(task, LockOptions.defaults().every(every, offset));
-        return new HoldfastLockProvider(client, directory, ttl, interruptOverdue, tasks);
+        return new HoldfastLockProvider(client, directory, ttl, interrupts, tasks);
     }
 
     /**
@@ -85,7 +91,11 @@ public final class HoldfastLockProvider implements ExtensibleLockProvider {
      * returns. An interrupt aborts a write to a {@code FileChannel}, but may not end a read from a {@code Socket}.
      */
     public HoldfastLockProvider withInterruptAtMostFor() {
-        return new HoldfastLockProvider(client, directory, ttl, true, periodic);
+        if (interrupts == Interrupts.NEVER) {
+            throw new IllegalStateException("cannot interrupt tasks at lockAtMostFor: the provider for " + directory
+                    + " interrupts no thread; create it with HoldfastLockProvider.interrupting");
+        }
+        return new HoldfastLockProvider(client, directory, ttl, Interrupts.ON_LOSS_OR_OVERDUE, periodic);
     }
 
     /** Returns an empty result only if the lock is busy. Errors are the client's exceptions, not LockException. */
@@ -94,21 +104,13 @@ public final class HoldfastLockProvider implements ExtensibleLockProvider {
         String name = directory + "/" + HoldfastClient.key(task.getName());
         var defaults = periodic.getOrDefault(task.getName(), LockOptions.defaults()).ttl(ttl);
         var options = minimum(task.getLockAtLeastFor()).map(defaults::atLeast).orElse(defaults);
-        Thread thread = isCalledByExecutor() ? Thread.currentThread() : null;
+        Thread thread = interrupts == Interrupts.NEVER ? null : Thread.currentThread();
         try {
             return client.tryLock(name, options).map(lock -> start(lock, thread, task.getLockAtMostFor()));
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
             throw new IllegalStateException("cannot acquire " + name + ": the thread was interrupted", e);
         }
-    }
-
-    /** Only ShedLock's executor guarantees that the calling thread does nothing but run the task until it unlocks. */
-    private static boolean isCalledByExecutor() {
-        return StackWalker.getInstance().walk(frames -> frames.map(StackWalker.StackFrame::getClassName)
-                .dropWhile(name -> name.equals(HoldfastLockProvider.class.getName()))
-                .dropWhile(FORWARDERS.asMatchPredicate())
-                .limit(1).anyMatch(EXECUTOR::equals));
     }
 
     private SimpleLock start(HeldLock lock, Thread thread, Duration atMost) {
@@ -136,7 +138,7 @@ public final class HoldfastLockProvider implements ExtensibleLockProvider {
     private final class TaskLock implements SimpleLock {
         private final CompletableFuture<Void> timer = new CompletableFuture<>();
         private final HeldLock lock;
-        private final Thread thread; // The thread that runs the task, or null if it is unknown.
+        private final Thread thread; // The thread that runs the task, or null if no thread is interrupted.
         private boolean valid = true;
         private volatile boolean interrupted;
 
@@ -197,7 +199,7 @@ public final class HoldfastLockProvider implements ExtensibleLockProvider {
                 if (!valid || !lock.isHeld()) {
                     return;
                 }
-                if (interruptOverdue && thread != null) {
+                if (interrupts == Interrupts.ON_LOSS_OR_OVERDUE) {
                     interrupted = true;
                     thread.interrupt();
                 }

@@ -129,22 +129,20 @@ def option_interrupts_an_overdue_task_and_keeps_the_lock(a, b):
     b.call("unlock")
 
 
-def thread_that_may_have_moved_on_is_never_interrupted(a, gateway):
-    """The thread takes one lock before a task, one through a wrapper and one within a task, and does other work."""
+def non_interrupting_provider_spares_the_thread(a, gateway):
+    """The thread takes one lock before a task and one within it, and does other work."""
+    a.call("interrupt-without-thread", "IllegalStateException")
     a.lock("before", at_most=1, ttl=SHORT_TTL_MS)
     a.expect_overdue("before")
-    a.begin("wrapped", at_most=1, ttl=SHORT_TTL_MS, command="begin-wrapped")
-    a.expect_overdue("wrapped")
     a.begin("unrelated")
     a.lock("within", at_most=1, ttl=SHORT_TTL_MS)
     a.expect_overdue("within")
-    for name in "before", "wrapped", "within":
+    for name in "before", "within":
         break_lock(gateway, name)
     a.call(f"sleep {SHORT_TTL_MS}")  # The client notices each loss within the TTL.
     a.call(f"extend {LONG_MS} 0", "empty")
     a.call("unlock", "LockLostException")
     a.call("end")
-    a.call("end", "LockLostException")
 
 
 def finished_task_leaves_no_interrupt(a, b):
@@ -173,12 +171,14 @@ def break_lock(gateway, name):
 
 
 def lost_lock_interrupts_the_task(a, gateway):
-    a.begin("broken", ttl=SHORT_TTL_MS)
-    break_lock(gateway, "broken")
-    a.call(f"sleep {LONG_MS}", "InterruptedException")
-    a.call(f"extend-active {LONG_MS} 0", "LockCanNotBeExtendedException")
-    a.call("end", "LockLostException")
-    a.call("sleep 1")
+    """ShedLock's manual recommends wrapping a provider, so the interrupt must not depend on the provider's caller."""
+    for command in "begin", "begin-wrapped":
+        a.begin(command, ttl=SHORT_TTL_MS, command=command)
+        break_lock(gateway, command)
+        a.call(f"sleep {LONG_MS}", "InterruptedException")
+        a.call(f"extend-active {LONG_MS} 0", "LockCanNotBeExtendedException")
+        a.call("end", "LockLostException")
+        a.call("sleep 1")
 
 
 def killed_task_blocks_for_its_ttl_or_minimum(a, b):
@@ -217,7 +217,7 @@ def main(t):
         lost_lock_interrupts_the_task(a, gateway)
         a.call("interrupt true")
         option_interrupts_an_overdue_task_and_keeps_the_lock(a, b)
-        thread_that_may_have_moved_on_is_never_interrupted(a, gateway)
+        non_interrupting_provider_spares_the_thread(a, gateway)
         finished_task_leaves_no_interrupt(a, b)
         killed_task_blocks_for_its_ttl_or_minimum(a, b)
         outage_is_an_error(b, gateway)

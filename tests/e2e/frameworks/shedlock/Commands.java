@@ -16,7 +16,8 @@ import net.javacrumbs.shedlock.core.SimpleLock;
 /**
  * Calls the ShedLock provider for each line of input, and prints the result. Durations are in milliseconds.
  *
- * <p>The commands between "begin" and "end" are a task of ShedLock's executor. "lock" calls the provider directly.
+ * <p>The commands between "begin" and "end" are a task of ShedLock's executor. "lock" calls a provider that
+ * interrupts no thread.
  */
 final class Commands {
     private static final Logger LOG = Logger.getLogger(HoldfastLockProvider.class.getName());
@@ -54,7 +55,8 @@ final class Commands {
         switch (command) {
             case "lock" -> {
                 var task = task();
-                return store(provider().lock(task));
+                var ttl = duration();
+                return store(HoldfastLockProvider.nonInterrupting(client, directory).withTtl(ttl).lock(task));
             }
             case "begin", "begin-wrapped" -> {
                 var task = task();
@@ -74,6 +76,8 @@ final class Commands {
             }
             case "extend-active" -> LockExtender.extendActiveLock(duration(), duration());
             case "interrupt" -> interrupt = input.nextBoolean();
+            case "interrupt-without-thread" ->
+                HoldfastLockProvider.nonInterrupting(client, directory).withInterruptAtMostFor();
             case "directory" -> directory = input.nextLine().strip();
             case "extend" -> {
                 return store(lock.extend(duration(), duration()));
@@ -92,7 +96,8 @@ final class Commands {
     }
 
     private LockProvider provider() {
-        var provider = new HoldfastLockProvider(client, directory, duration());
+        var ttl = duration();
+        var provider = HoldfastLockProvider.interrupting(client, directory).withTtl(ttl);
         return interrupt ? provider.withInterruptAtMostFor() : provider;
     }
 

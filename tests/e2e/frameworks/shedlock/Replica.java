@@ -16,7 +16,7 @@ final class Replica {
 
     public static void main(String[] args) throws InterruptedException {
         var clock = Clock.offset(Clock.systemUTC(), Duration.ofMillis(Long.parseLong(args[0])));
-        var provider = new HoldfastLockProvider(HoldfastClient.create(), "shop", TTL);
+        var provider = HoldfastLockProvider.interrupting(HoldfastClient.create(), "shop").withTtl(TTL);
         for (long period = clock.millis() / PERIOD_MS + 1; true; period++) {
             Thread.sleep(Math.max(0, period * PERIOD_MS - clock.millis()));
             var lock = provider.lock(new LockConfiguration(clock.instant(), "report", Duration.ofHours(1), AT_LEAST));
