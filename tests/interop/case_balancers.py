@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Gateways behind Debian's nginx and HAProxy with default settings, over plaintext and TLS.  Covers every route,
+"""Gateways behind nginx and HAProxy with default settings, over plaintext and TLS.  Covers every route,
 events, waits, shared connections, timeouts, and gateways that stop or are killed during requests."""
 # seconds: 25
 # sanitized: no
@@ -246,7 +246,7 @@ def main(t):
         f"listen {name}\n    bind 127.0.0.1:{ports[name]}\n{more}" +
         "".join(f"    server {i} 127.0.0.1:{g.port}{server_options}\n" for i, g in enumerate(gateways))
         for name, gateways, server_options, more in (
-            ("haproxy", plain, "", ""), ("haproxy-tls", tls, f" ssl ca-file {cert}", ""),
+            ("haproxy", plain, "", ""), ("haproxy-tls", tls, f" ssl ca-file {cert} sni str(locks.example)", ""),
             ("haproxy-hasty", plain, "", "    timeout server 1s\n"))) + texts[1],
         [ports[n] for n in names[3:]] + pages[1:])
     fronts = {name: Client(port, signer.token("somebody")) for name, port in ports.items()}

@@ -1,12 +1,14 @@
-"""nginx and HAProxy as Debian ships them, in front of gateways."""
+"""nginx and HAProxy in front of gateways.  They come from this host, or from the system in $HOLDFAST_TEST_ROOTFS."""
 import http.client
 import os
 import shutil
 import ssl
+import tempfile
 from pathlib import Path
 
 from case_http_tls import make_certificate
 from cluster import Missing, Process, check, wait_for
+from frameworks import in_system
 
 NGINX = """daemon off;
 user root;
@@ -73,22 +75,26 @@ def need(program):
     return path
 
 
+def command(test, program, *arguments):
+    if os.environ.get("HOLDFAST_TEST_ROOTFS"):
+        return in_system(test, [program, *arguments])
+    return [need(program), *arguments]
+
+
 def nginx(test, sites, ports):
-    program = need("nginx")
-    directory = os.path.join(test.directory, "nginx")
-    os.mkdir(directory)
+    directory = tempfile.mkdtemp(prefix="nginx-", dir=test.directory)
     config = os.path.join(directory, "nginx.conf")
     with open(config, "w") as f:
         f.write(NGINX.format(d=directory, sites=sites))
-    return Balancer(test, "nginx", [program, "-p", directory, "-c", config], ports)
+    argv = command(test, "nginx", "-p", directory, "-e", f"{directory}/error.log", "-c", config)
+    return Balancer(test, "nginx", argv, ports)
 
 
 def haproxy(test, sites, ports):
-    program = need("haproxy")
     config = os.path.join(test.directory, "haproxy.cfg")
     with open(config, "w") as f:
         f.write(HAPROXY.format(sites=sites))
-    return Balancer(test, "haproxy", [program, "-f", config], ports)
+    return Balancer(test, "haproxy", command(test, "haproxy", "-f", config), ports)
 
 
 def start_with_tls(t, ca_file, gateways):
