@@ -55,7 +55,9 @@ def job_runs_once_per_period(s):
     check(lock, "the lock was released when the job exited")
     equal(output, ["ran", str(lock["version"])], "the first run")
     equal(s.run("once"), ["skipped"], "the second run")
-    equal(s.gateway.release("jobs/report", lock["owner_id"]).status, 200, "the release")
+    # The example also claims its period, which would make it skip the job behind the next proxy.
+    for held in s.gateway.get("/locks?prefix=jobs/").json["locks"]:
+        equal(s.gateway.release(held["lock_id"], held["owner_id"]).status, 200, f"the release of {held['lock_id']}")
 
 
 def lock_is_handed_over(s):
