@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [interop, deploy, stress, old-kernel, old-tests, mutations, tsan, soak, benchmarks,
+        suite: [interop, deploy, newest, stress, old-kernel, old-tests, mutations, tsan, soak, benchmarks,
                 # The quick tier and the end-to-end tests again, alongside busy processes, to find flaky tests.
                 '--repeat 20', '--repeat 2 e2e']
     permissions:

@@ -2,7 +2,7 @@
 """The guide's setup for Celery passes the adapters' table, repeats no missed run, and renews during a blocking call."""
 # seconds: 100
 # sanitized: no
-# unstable: python3-celery python3-django python3-gevent
+# newest: python3-celery python3-django python3-gevent
 import os
 import shlex
 import signal

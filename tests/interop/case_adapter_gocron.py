@@ -1,7 +1,8 @@
 #!/usr/bin/python3
-"""The guide's setup for gocron passes the adapters' table, with a stand-in for gocron."""
+"""The guide's setup for gocron passes the adapters' table.  Except in `tests/run newest`, gocron is a stand-in."""
 # seconds: 30
 # sanitized: no
+# newest: host
 from adapter_table import Row, run_rows
 from client_schedulers import gocron
 from cluster import run_case

@@ -2,7 +2,7 @@
 """Laravel's closures, commands and background commands pass the adapters' table, and hold only their own locks."""
 # seconds: 30
 # sanitized: no
-# unstable: php-cli php-laravel-framework sudo
+# newest: php-cli php-laravel-framework sudo
 import os
 import signal
 import time

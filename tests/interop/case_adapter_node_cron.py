@@ -4,6 +4,7 @@
 The adapter gets only the members of a task that node-cron declares, and refuses background tasks."""
 # seconds: 80
 # sanitized: no
+# newest: host
 # variants: inline worker
 import os
 import re

@@ -1,8 +1,10 @@
 #!/usr/bin/python3
-"""The guide's beans for ShedLock pass the adapters' table in Debian's Spring, with test doubles for ShedLock."""
+"""The guide's beans for ShedLock pass the adapters' table in Debian's Spring.
+
+Except in `tests/run newest`, ShedLock's types are test doubles."""
 # seconds: 40
 # sanitized: no
-# unstable: openjdk-27-jdk-headless libgoogle-gson-java libspring-context-java
+# newest: openjdk-27-jdk-headless libgoogle-gson-java libspring-context-java
 import re
 from pathlib import Path
 

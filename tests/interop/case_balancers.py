@@ -3,6 +3,7 @@
 events, waits, shared connections, timeouts, and gateways that stop or are killed during requests."""
 # seconds: 25
 # sanitized: no
+# newest: haproxy nginx
 import concurrent.futures
 import http.client
 import json

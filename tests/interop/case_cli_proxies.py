@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """ls, show, history and break work through nginx and HAProxy, with the configurations of packaging/proxy."""
 # seconds: 35
+# newest: haproxy nginx
 import balancers
 from cluster import equal, run_case
 from gateway_cli import Site, add_locks, hostile_names_work, listed, mentions

@@ -6,6 +6,7 @@ examples get the URL, the CA and the password from the environment.  Java has no
 only the tests that use the driver."""
 # seconds: 40
 # sanitized: no
+# newest: haproxy nginx
 import base64
 import os
 from pathlib import Path

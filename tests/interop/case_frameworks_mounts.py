@@ -2,7 +2,9 @@
 """The guide's setups for Laravel, Symfony, tooz and a stand-in for DistributedLock exclude a second host."""
 # seconds: 30
 # sanitized: no
+# newest: php-cli php-laravel-framework php-symfony-lock python3-tooz
 import itertools
+import os
 import subprocess
 import sys
 
@@ -106,6 +108,8 @@ def main(t):
     long_run_excludes_until_killed(
         app, lambda host: [sys.executable, "-c", TOOZ, snippet("tooz", {"/lockfiles/shop": paths[host]})])
 
+    if os.environ.get("HOLDFAST_TEST_ROOTFS"):  # Debian has no .NET, and a stand-in has no newer version.
+        return
     languages.set_environment(t)
     if not languages.find_dotnet(t):
         raise Skip("all setups but DistributedLock pass: neither dotnet nor micromamba is installed")

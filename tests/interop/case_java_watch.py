@@ -2,7 +2,7 @@
 """A Java watch of a healthy cluster reports no outage.  From Java 26 on, an HttpClient's timeout would end it."""
 # seconds: 15
 # sanitized: no
-# unstable: openjdk-27-jdk-headless libgoogle-gson-java
+# newest: openjdk-27-jdk-headless libgoogle-gson-java
 import subprocess
 import time
 from pathlib import Path

@@ -4,6 +4,7 @@
 Debian 12 has older versions, so `tests/run newest` is the run that can detect such a dependency."""
 # seconds: 10
 # sanitized: no
+# newest: haproxy nginx
 import contextlib
 import http.client
 from pathlib import Path

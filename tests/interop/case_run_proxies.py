@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """holdfast run through the shipped nginx and HAProxy files, while one of two gateways is killed."""
 # seconds: 20
+# newest: haproxy nginx
 import time
 
 import balancers

@@ -123,9 +123,9 @@ SUITES: dict[str, Callable[[], Iterable[Job]]] = {
     # These need the packages that `first` leaves.
     "deploy": lambda: deploy("kubernetes", "pods", "terraform", "azure", "arm64", "rpm", "workflows"),
     "unstable": lambda: [alone("unstable/first_hour", TESTS / "deploy/first_hour", "sid"),
-                         alone("unstable/frameworks", TESTS / "deploy/frameworks"),
                          alone("unstable/quick", TESTS / "deploy/first_hour", "--tests", "sid",
                                "unit", "model", "sim", "smoke")],
+    "newest": lambda: deploy("newest"),
     "stress": stress,
     "benchmarks": benchmarks,
     # 27 workers use each of the nine ways of locking on each of the three mounts.

@@ -2,6 +2,7 @@
 """The ShedLock provider excludes other replicas while a task runs, and reports a lost lock or an outage."""
 # seconds: 40
 # sanitized: no
+# newest: host
 import time
 from pathlib import Path
 

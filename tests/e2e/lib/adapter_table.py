@@ -1,7 +1,7 @@
 """The table that every scheduler adapter must pass: a task's lock ends when the task does, and not before.
 
 Each tests/interop/case_adapter_*.py defines a row, as a subclass of Row, and passes it to run_rows().  The columns are
-the methods in COLUMNS.  tests/deploy/frameworks runs rows against the frameworks of Debian unstable."""
+the methods in COLUMNS.  tests/deploy/newest runs the rows against the newest version of each framework."""
 import contextlib
 import os
 import signal

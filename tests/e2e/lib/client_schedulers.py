@@ -1,6 +1,8 @@
 """Projects with the guide's setups for Celery, node-cron and gocron.
 
-Each function writes a project whose scheduler fires every second, and returns the scheduler's command."""
+Each function writes a project whose scheduler fires every second, and returns the scheduler's command.
+tests/deploy/newest provides newer frameworks in $HOLDFAST_TEST_NODE_CRON and $HOLDFAST_TEST_GOCRON_PROXY."""
+import os
 import sys
 
 import npm
@@ -38,9 +40,15 @@ globalThis.Date = class extends RealDate {
 task.on("execution:skipped", () => console.log("task skipped"));
 """
 GO = """package main
-import ("log"; "os"; "os/exec"; "os/signal"; "syscall"; "time")
+import ("context"; "fmt"; "log"; "os"; "os/exec"; "os/signal"; "syscall"; "time")
 import ("github.com/go-co-op/gocron/v2"; "holdfast.invalid/holdfast")
 func sendReport() { exec.Command("sh", "work").Run() }
+type loggingLocker struct{ Locker }
+func (l loggingLocker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
+    lock, err := l.Locker.Lock(ctx, job)
+    if err != nil { fmt.Println("task skipped") }
+    return lock, err
+}
 func main() {
     client, err := holdfast.New(holdfast.Config{})
     if err != nil { log.Fatal(err) }
@@ -68,7 +76,8 @@ def node_cron(app, project, at_least, task=AWAITED_WORK):
     modules = project / "node_modules"
     modules.mkdir()
     (modules / "holdfast").symlink_to(ROOT / "tools/clients/node")
-    (modules / "node-cron").symlink_to(npm.install(app.t, "frameworks") + "/node_modules/node-cron")
+    (modules / "node-cron").symlink_to(os.environ.get("HOLDFAST_TEST_NODE_CRON")
+                                       or npm.install(app.t, "frameworks") + "/node_modules/node-cron")
     changes = {"shop": app.name, "50_": f"{at_least}_", '"* ': '"* * ', '"report"': TASK_NAME,
                "distributed: true": "distributed: true, startTimeout: 120_000"}
     (project / "main.cjs").write_text(NODE % (task, snippet("node-cron", changes)))
@@ -76,10 +85,13 @@ def node_cron(app, project, at_least, task=AWAITED_WORK):
 
 
 def gocron(app, project, at_least, every=1):
-    changes = {"shop": app.name, "50": str(at_least), "time.Minute": f"{every} * time.Second", '"report"': TASK_NAME}
+    changes = {"shop": app.name, "50": str(at_least), "time.Minute": f"{every} * time.Second", '"report"': TASK_NAME,
+               '*", false': '* *", true', "(locker)": "(loggingLocker{locker})"}
     (project / "main.go").write_text(GO % snippet("gocron", changes))
-    replace = [f"-replace={GO_MODULE}={ROOT}/tools/clients/go",
-               f"-replace=github.com/go-co-op/gocron/v2={FIXTURES}/gocron"]
-    for command in ["mod", "init", "app"], ["mod", "edit", *replace], ["mod", "tidy"], ["build"]:
-        run_go(command, project)
+    replace = [f"-replace={GO_MODULE}={ROOT}/tools/clients/go"]
+    proxy = os.environ.get("HOLDFAST_TEST_GOCRON_PROXY")
+    if not proxy:
+        replace.append(f"-replace=github.com/go-co-op/gocron/v2={FIXTURES}/gocron")
+    for command in ["mod", "init", "app"], ["mod", "edit", *replace], ["build", "-mod=mod"]:
+        run_go(command, project, GOPROXY=proxy or "off")
     return ["./app"]

@@ -3,7 +3,6 @@ package gocron
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"time"
 )
@@ -60,7 +59,6 @@ func (s *Scheduler) run(ctx context.Context) {
 	defer s.active.Done()
 	lock, err := s.locker.Lock(ctx, s.name)
 	if err != nil {
-		fmt.Println("task skipped")
 		return
 	}
 	defer lock.Unlock(ctx)
