@@ -6,6 +6,7 @@ examples get the URL, the CA and the password from the environment.  Java has no
 only the tests that use the driver."""
 # seconds: 40
 # sanitized: no
+# newest: haproxy nginx
 import base64
 import os
 from pathlib import Path
@@ -55,7 +56,9 @@ def job_runs_once_per_period(s):
     check(lock, "the lock was released when the job exited")
     equal(output, ["ran", str(lock["version"])], "the first run")
     equal(s.run("once"), ["skipped"], "the second run")
-    equal(s.gateway.release("jobs/report", lock["owner_id"]).status, 200, "the release")
+    # The example also claims its period, which would make it skip the job behind the next proxy.
+    for held in s.gateway.get("/locks?prefix=jobs/").json["locks"]:
+        equal(s.gateway.release(held["lock_id"], held["owner_id"]).status, 200, f"the release of {held['lock_id']}")
 
 
 def lock_is_handed_over(s):
