@@ -95,6 +95,9 @@ FINDS: dict[str, list[Setup]] = {
     "The HTTP API": [script('{"ttl": 30}', '{"lock_delay": 172800}')],
     "need their period": [script("client.lock('a')", "client.run_once('a', work)")],
     "node-cron 4.7": [script("task.isExecuting()", "task.hasActiveRuns()", "coordinator.cjs")],
+    "HAProxy 3.3": [script("default-server sni str(a) verifyhost a", "default-server verifyhost a", "haproxy.cfg")],
+    "nginx 1.29.7": [script("keepalive_timeout 1s;\nupstream gateways_after_503 {\nkeepalive_timeout 1s;",
+                            "keepalive_timeout 1s;\nupstream gateways_after_503 {", "nginx.conf")],
     "keeps working": [daemon_file("gateway", "# no-auth", "no-auth")],
 }
 
