@@ -125,6 +125,7 @@ foreach name, args : {
   'sim-quick-child-of-second-loss': ['--seeds', '76-76', '--jobs'],
   'sim-quick-failure-before-search': ['--seeds', '105-105', '--jobs'],
   'sim-quick-second-loss-of-helper': ['--seeds', '759-759', '--jobs'],
+  'sim-quick-loss-during-unlock': ['--seeds', '2001694-2001694', '--jobs'],
   'sim-quick-loss-before-flush': ['--seeds', '617-617', '--jobs', '--gates'],
   'sim-quick-replayed-rename': ['--seeds', '417-417', '--jobs', '--gates'],
   'sim-quick-split-votes': ['--seeds', '911737-911737', '--lasting'],

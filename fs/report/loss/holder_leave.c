@@ -159,6 +159,25 @@ replace_owner(fuse_req_t req, struct handle *h, uint64_t owner, const struct loc
     return l;
 }
 
+void holder_leave_release(struct lock_owner *l)
+{
+    struct handle *h = l->handle;
+    if (!l->is_unlocked || TAILQ_EMPTY(&l->requests) || h == NULL || h->closed) {
+        flock_release_owner(l);
+        return;
+    }
+    lock_owner_ref(l);
+    flock_release_owner(l);
+    /* The unlock was still in flight, so the owner is detached. */
+    if (l->handle == NULL && lock_owner_find(h, l->kind, l->kernel_owner) == NULL) {
+        struct lock_owner *record = lock_owner_new(h, l->kind, l->kernel_owner, l->process);
+        lock_owner_set_process(record, l->uid, l->process);
+        record->is_unlocked = true;
+        lock_owner_changed(record);
+    }
+    lock_owner_unref(l);
+}
+
 void holder_leave_on_unlock(fuse_req_t req,
                             struct handle *h,
                             uint64_t owner,

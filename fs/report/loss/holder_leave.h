@@ -16,6 +16,10 @@ void holder_leave_restored(struct fs *fs);
  * during the check leaves now if its other locks are valid. */
 void holder_leave_after_checks(struct fs *fs);
 
+/* Release a lost lock like flock_release_owner(), but keep the record that its holder has unlocked it.
+ * May free `l`. */
+void holder_leave_release(struct lock_owner *l);
+
 /* Call before an unlock starts, whatever its result will be.  @owner: the kernel's ID. */
 void holder_leave_on_unlock(fuse_req_t req,
                             struct handle *h,

@@ -5,6 +5,7 @@
 #include "fs/locks/fence/lost_walk.h"
 #include "fs/locks/flock/request.h"
 #include "fs/report/control/control.h"
+#include "fs/report/loss/holder_leave.h"
 #include "fs/report/loss/job_signal.h"
 #include "fs/report/loss/loss_queue.h"
 #include "fs/report/loss/revalidate.h"
@@ -126,7 +127,7 @@ static void release_if_notified(struct pass *pass, struct lock_owner *l)
         return;
     stop_confirm_add_lock(l); /* The outage may have hidden a break. */
     lose(l);
-    flock_release_owner(l);
+    holder_leave_release(l);
 }
 
 /* Handle a resumed session, whose holds are all intact in the cluster. */
@@ -228,7 +229,7 @@ static void give_up(struct fs *fs, struct lock_owner *l, struct loss_cause cause
     if (has_job)
         stop_confirm_add_lock(l);
     lose(l);
-    flock_release_owner(l); /* Releases any remaining ranges; may free `l`. */
+    holder_leave_release(l); /* Releases any remaining ranges; may free `l`. */
 }
 
 void lock_lost(struct fs *fs, struct lock_owner *l, struct loss_cause cause)
