@@ -88,7 +88,6 @@ class Teams:
     def add_team(self, team: str) -> None:
         self.login_file(team).write_text(self.rig.c.cli("user", "add", team, "--path", team).stdout)
         directory = self.rig.c.mounts[MOUNTS[0]].path(team)
-        os.mkdir(directory)
         os.chown(directory, 0, self.uids[team])
         os.chmod(directory, 0o2770)
 
