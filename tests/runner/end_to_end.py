@@ -9,7 +9,8 @@ MOUNT_TESTS = TESTS / "e2e" / "fs"
 
 
 def is_sanitized(build: Path) -> bool:
-    return b"-fsanitize" in (build / "build.ninja").read_bytes()
+    """Every build has -fsanitize-coverage, with which a unit test counts steps, so the equals sign matters."""
+    return b"-fsanitize=" in (build / "build.ninja").read_bytes()
 
 
 def has_line(case: Case, line: str) -> bool:
