@@ -10,6 +10,7 @@ from pathlib import Path
 from runner import check
 from runner.changes import changed_files
 from runner.check import Cost, plan_repetitions, select
+from runner.end_to_end import is_sanitized
 from runner.job import ROOT, Job
 from seed import SEED
 
@@ -74,6 +75,9 @@ class SelectionTest(unittest.TestCase):
                 touch committed && commit && echo >edited && rm deleted && touch 'new file'""",
                            shell=True, cwd=root, check=True)
             self.assertEqual(changed_files(Path(root)), ["committed", "deleted", "edited", "new file"])
+
+    def test_ordinary_build_omits_no_case(self):
+        self.assertFalse(is_sanitized(ROOT / "build-test"))
 
 
 if __name__ == "__main__":
