@@ -193,6 +193,8 @@ ROWS = [
     read("beyond 1025 groups", "HISTORY", 2, fails="BAD_REQUEST", credentials=GROUPS + bytes(4)),
     read("summary", "HISTORY", 1, summary=True),
     read("of 1000 users", "USERS", 1, many_users),
+    read("among 1024 sessions", "HOSTS", 32, many_sessions),
+    read("", "HOST_HOLDS", 32),
     burst("subscribe to 256 prefixes", "", "subscribe", pack("Subscribe", prefixes=PREFIXES[:256]), 8),
     burst("subscribe to 257 prefixes", "", "subscribe", pack("Subscribe", prefixes=PREFIXES), 8, "BAD_REQUEST"),
     burst("subscribe and replay no event of 60,000", "", "subscribe",
