@@ -101,12 +101,16 @@ def revert_disk(t, node):
     start(t, node)
 
 
+def store_on_all(c, name):
+    c.cli("acquire", name, "--ttl", "10m")
+    wait_for("the followers to store the lease", 60,
+             lambda: len({m["match_index"] for m in c.cli_json("member", "list")["members"]}) == 1)
+
+
 def reverted_follower_is_repaired_and_reported(t, c, clients):
     leader, node = c.wait_leader(), c.followers()[0]
     copy_disk(t, node)
-    c.cli("acquire", "later", "--ttl", "10m")
-    wait_for("the follower to store the lease", 60,
-             lambda: len({m["match_index"] for m in c.cli_json("member", "list")["members"]}) == 1)
+    store_on_all(c, "later")
     revert_disk(t, node)
     clients.all_lock()
     c.wait_digests_equal()
@@ -129,6 +133,7 @@ def hung_follower_is_replaced(t, c):
 def status_does_not_blame_the_node_with_the_complete_log(t, c):
     complete, (absent, reverted) = c.wait_leader(), c.followers()
     copy_disk(t, reverted)
+    store_on_all(c, "newer")  # Otherwise the reverted node could win the election, and would then stop itself.
     absent.kill()
     c.cli("acquire", "forgotten", "--ttl", "10m")
     complete.process.freeze()
