@@ -26,7 +26,8 @@ def every_operation_has_a_row(t):
     equal(len({name for name, _ in rows}), len(rows), "the number of distinct row names")
     table = re.findall(r'\.name = "([\w-]+)",(.*?)\.group = (\w+)', (ROOT / "tools/cli/help/commands.c").read_text(),
                        re.S)
-    commands = {name: ".by_gateway" in fields for name, fields, group in table if group == "LOCKS"}
+    commands = {name: ".by_gateway" in fields for name, fields, group in table
+                if group in ("RUN", "LOCKS", "INSPECT")}
     endpoints = re.findall(r"\bENDPOINT_(\w+)", (ROOT / "tools/gateway/core/metrics.h").read_text())
     check(commands.get("run") and "ACQUIRE" in endpoints, f"cannot parse the sources: {commands}, {endpoints}")
     for interface, operations in (("CLI, mount", commands), ("CLI, cluster", commands),
