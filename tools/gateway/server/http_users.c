@@ -59,10 +59,11 @@ void http_users_count(const struct http_request *request)
     count(counts, c, USER_REQUESTS);
     /* A client library first tries without a ticket, and waits after the 409.  That refusal looks
      * like one of a loop, so it is counted, and taken back when the wait begins.
-     * Status 404 is the ordinary response to a query for a free lock. */
+     * Status 404 is the ordinary response to a query for a free lock.  A failed readiness probe
+     * reports the gateway's own state. */
     if (request->begins_wait)
         user_counts_take_back(counts, user_label_bytes(&c->user), USER_REFUSALS);
-    else if (request->status >= 400 && request->status != 404)
+    else if (request->status >= 400 && request->status != 404 && request->kind != ENDPOINT_READY)
         count(counts, c, USER_REFUSALS);
     if (c->shut && is_stalled(c))
         count(counts, c, USER_STALLED);
