@@ -788,6 +788,7 @@ class SoakSampler(unittest.TestCase):
             try:
                 r = SimpleNamespace(t=SimpleNamespace(directory=directory), gateways=[],
                                     login_gateways=[SimpleNamespace(name="gateway", process=node.process)],
+                                    job_hosts=SimpleNamespace(mounts=[]),
                                     c=SimpleNamespace(nodes={1: node}, mounts={"a": node}))
                 sampler = soak["Sampler"](r, 0, None)
                 for _ in range(45):
