@@ -8,7 +8,7 @@
  *
  * Call this before the mount saves its state, sends a reply or writes to a node.  Otherwise a job
  * could see ESTALE before its signal, a release could overtake the signal, or a restarted daemon
- * could find a lost lease whose job nobody stops.  It sends nothing to the cluster, so the client
+ * could find a lost lease and never stop its job.  It sends nothing to the cluster, so the client
  * library's callbacks may call it at any time. */
 void loss_queue_drain(struct fs *fs);
 

@@ -103,7 +103,7 @@ def only_symlinks_with_lock_names_are_locks(a, b):
 
 
 def ordinary_symlink_cannot_be_locked_by_name(a, b):
-    """flock follows the link, so a lock of the link itself would exclude nobody."""
+    """flock follows the link, so a lock of the link itself would not conflict with it."""
     early = b.open("link", CREATE)
     a.write("target", b"data\n")
     os.symlink("target", a.path("link"))
