@@ -18,15 +18,24 @@ N_THREADS = 64  # Concurrent requests share their syncs, so the disk's latency m
 
 def run_batch(call: Call) -> int:
     """Make concurrent calls in a child, because a loss kills a holder.  Return the number that succeeded."""
+    reader, writer = os.pipe()
+
+    def call_and_report(number: int) -> None:
+        # The child reports each success at once, since it can be killed before its other calls return.
+        if outcome_of(call, f"fill-{os.getpid()}-{number}") == OK:
+            os.write(writer, b".")
+
     pid = os.fork()
     if pid == 0:
         os.setsid()
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
         with ThreadPoolExecutor(N_THREADS) as pool:
-            outcomes = pool.map(lambda number: outcome_of(call, f"fill-{os.getpid()}-{number}"), range(N_THREADS))
-            os._exit(list(outcomes).count(OK))
-    status = os.waitpid(pid, 0)[1]
-    return os.WEXITSTATUS(status) if os.WIFEXITED(status) else 0
+            list(pool.map(call_and_report, range(N_THREADS)))
+        os._exit(0)
+    os.close(writer)
+    os.waitpid(pid, 0)
+    with open(reader, "rb") as successes:
+        return len(successes.read())
 
 
 def main() -> None:
