@@ -114,6 +114,7 @@ LINES = {
     "holdfast cert one-folder client/ann --da": ["--days"],
     "holdfast cert rotate --ke": ["--keep"],
     "holdfast completion ": ["bash", "zsh", "fish"],
+    "holdfast cluster invite ": ["node", "mount", "gateway"],
     "holdfast help ac": ["acquire"],
     "holdfast run x -- cat one": ["one-file", "one-folder"],
 }

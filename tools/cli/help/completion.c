@@ -59,6 +59,7 @@ static void each_argument(const struct command_row *row, const char *key, word_f
     if (islower((unsigned char)row->arguments[0]) == 0)
         return;
     char *list = xstrdup(row->arguments), *rest = list, *word;
+    list[strcspn(list, " ")] = '\0'; /* A placeholder can follow, as in "node|mount [NAME...]". */
     while ((word = strsep(&rest, "|")) != NULL)
         fn(key, word, "");
     free(list);
