@@ -232,8 +232,8 @@ def http_row(bug, label, count, alert, *more):
     return bug_row(partial(http_bug, bug, label, count), f"{alert} http/{bug}", *more)
 
 
-def leak_row(uid, quota, count, command, alert):
-    return bug_row(partial(leak, uid, quota, count, command), f"{alert} web1:{uid}")
+def leak_row(uid, quota, count, command, alert, *more):
+    return bug_row(partial(leak, uid, quota, count, command), f"{alert} web1:{uid}", *more)
 
 
 TABLE = {
@@ -273,8 +273,8 @@ TABLE = {
         "leases": leak_row(2020, "holds", 180, "set -C; echo renew 1d >/locks/lease$i", "HoldfastLockTableFull"),
         "directories": leak_row(2021, "directories", 180, "mkdir /locks/directory$i", "HoldfastLockTableFull"),
         "files": leak_row(2022, "files", 90, "echo text >/locks/file$i", "HoldfastFilesFull"),
-        "sessions": leak_row(2023, "sessions", 18, "holdfast run --ttl 1d /locks/crash$i -- sh -c 'kill -9 $PPID'",
-                             "HoldfastLockTableFull")},
+        "sessions": leak_row(2023, "sessions", 18, "holdfast run --ttl 1d /locks/crash -- sh -c 'kill -9 $PPID'",
+                             "HoldfastLockTableFull", "HoldfastJobFailed crash")},
 }
 
 

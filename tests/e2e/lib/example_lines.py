@@ -8,7 +8,7 @@ import shlex
 from example_table import EVERY_EVENT, ROOT, SCRIPT, Example, blocks, only
 
 PAGES = ["README.md", *(path for path in sorted(ROOT.glob("docs/**/*.md")) if path.parent.name != "internals")]
-OPTIONS_WITH_VALUE = ("--wait", "--at-least", "--at-most", "--limit", "--count", "--grace", "--ttl")
+OPTIONS_WITH_VALUE = ("--wait", "--at-least", "--at-most", "--limit", "--count", "--grace", "--ttl", "--note")
 # The minimum hold time must outlast a check, and the others must pass during one.
 DURATIONS = {"--at-least": "10m", "--grace": "5s", "--wait": "$WAIT_S"}
 
