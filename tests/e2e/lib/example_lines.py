@@ -20,6 +20,8 @@ def run_row(arguments):
             options[word] = next(words) if word in OPTIONS_WITH_VALUE else ""
         else:
             n_locks += 1
+    if "--note" in options:  # The page takes it from an argument of its script.
+        options["--note"] = "v42"
     if "--any" in options:  # The pool has no spare lock, so a busy `job` blocks the command.
         n_locks = int(options.get("--count", 1))
     options |= {name: value for name, value in DURATIONS.items() if options.get(name, "0") != "0"}
