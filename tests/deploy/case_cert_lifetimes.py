@@ -16,7 +16,8 @@ from invitations import attach, connect, invite
 LIFETIME_S = 60
 NAMES = ["second", "third", "first", "web1", "web2"]  # The first in the list has the bridge, and stays on.
 TOOLS = "{ type curl ip || apt-get install -qy --no-install-recommends curl iproute2; } >/dev/null 2>&1"
-POST = """curl -sf localhost:8080/locks/{} -d '{{"lock_id": "{}", "owner_id": "test"{}}}'"""
+POST = """curl -sf -u $(cat /root/login) localhost:8080/locks/{} \
+    -d '{{"lock_id": "api/http", "owner_id": "test", "ttl": 30}}'"""
 
 
 def certificates(m):
@@ -45,14 +46,15 @@ def main(t):
             m.run(f"holdfast cluster join {invite(a, 'node')} --name {address[m]}")
         web2.run(f"holdfast cluster join {invite(c, 'mount')}")
         web2.run(f"holdfast cluster join {invite(b, 'gateway')}")
+        web2.write("/root/login", b.run("holdfast user add test --path api").stdout)
 
         for m in (web1, web2):
             m.run(f"systemd-run --unit holder flock /locks/{m.name} sleep infinity")
             wait_for("the lock", 90, lambda m=m: b.run(f"holdfast show {m.name}", status=None).returncode == 0)
             start_load(m, "load", "flock /locks/contended true")
-        wait_for("the gateway", 90, lambda: web2.run(POST.format("acquire", "http", ', "ttl": 30'), None).stdout)
-        start_load(web2, "requests", POST.format("renew", "http", ', "ttl": 30'))
-        tokens = {lock: holder(b, lock) for lock in ("web1", "web2", "http")}
+        wait_for("the gateway", 90, lambda: web2.run(POST.format("acquire"), None).stdout)
+        start_load(web2, "requests", POST.format("renew"))
+        tokens = {lock: holder(b, lock) for lock in ("web1", "web2", "api/http")}
         end = time.monotonic() + 5 * LIFETIME_S
         loads = [(web1, "load"), (web2, "load"), (web2, "requests")]
         expiries = {}

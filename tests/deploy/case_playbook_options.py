@@ -103,7 +103,8 @@ def outdated_program_stops_the_playbook(op):
             tr -cd '[:print:]'""")
     check("too old" in op.type("a", "sh /root/old-mount"), "the node does not refuse the hello")
     output, _ = play(op, "-e holdfast_metrics_address=0.0.0.0", 2)
-    check("web7" in output, "the playbook does not name the host")
+    # Under a policy, the node reports the host of the certificate, not the one that a client claims.
+    check("mount.holdfast/0.9.0 on host a," in output, f"the playbook does not name the host: {output[-1500:]}")
     equal(node_pids(op), pids, "the nodes' processes")
 
 

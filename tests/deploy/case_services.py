@@ -44,9 +44,11 @@ session_ttl 10s
 
 FSTAB = "node.test:7100 /srv/locks holdfast tls=/etc/holdfast/mount,_netdev,x-systemd.after=holdfastd.service 0 0\n"
 
-# Services that use locks until they stop, with the file that each locks and its start dependencies.
+# Services that use locks until they stop, with the file that each locks and its start dependencies.  A killed mount
+# stops them, so the one that must return has Restart=always, as docs/caveats.md advises.
 LOCKERS = {
-    "requires": ("/locks/requires", "Requires=holdfast-mount@locks.service\nAfter=holdfast-mount@locks.service"),
+    "requires": ("/locks/requires", "Requires=holdfast-mount@locks.service\nAfter=holdfast-mount@locks.service\n"
+                                    "[Service]\nRestart=always\nRestartSec=2"),
     "like-cron": ("/locks/like-cron", "After=remote-fs.target"),
     "fstab": ("/srv/locks/fstab", "After=remote-fs.target"),
 }
