@@ -230,6 +230,7 @@ void lease_file_make(struct lock_table *t, const struct hold *h, struct bytes te
 void lease_file_touch(struct lock_table *t, const struct hold *h, uint64_t mtime_ns);
 /* Keep a lease from becoming an ordinary file (LOCK_F_PIN). */
 void lease_pin(struct lock_table *t, struct hold *h);
+void lease_remove_lock_delay(struct lock_table *t, struct hold *h);
 /* Return true if the lease, or one that is linked to it, is pinned. */
 bool lease_is_pinned(const struct lock_table *t, const struct hold *h);
 /* Make the file at a new lease's name end with that lease.  Return: the reallocated lease. */

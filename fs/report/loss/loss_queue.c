@@ -9,6 +9,7 @@
 #include "fs/report/watch/inotify.h"
 #include "fs/report/watch/poller.h"
 #include "raftstore/base/log.h"
+#include "raftstore/wire/pack.h"
 
 #include <inttypes.h>
 
@@ -76,6 +77,27 @@ static void release_unheld(struct fs *fs, const struct lease *h)
     cluster_release(fs, path, h->token);
 }
 
+/* A plain lease stops no job, so it needs no time for one.  Otherwise `renew 55s` of job.lock would
+ * outlast a minute, and cron would skip the next run. */
+static void remove_lock_delay(struct fs *fs, struct lease *h)
+{
+    if (h->state != LEASE_LIVE || h->lock_delay_ms == 0 || auto_renew_is_active(h) ||
+        !client_has_stop_holds(fs->client))
+        return;
+    /* This comes first, so that a later `keep` never relies on a lock-delay that is gone. */
+    lease_set_lock_delay(h, 0);
+    Hf__Command command = HF__COMMAND__INIT;
+    ProtobufCBinaryData path = pack_binary(bytes_str(h->at->path));
+    command.op = LOCK_OP_CONVERT;
+    command.flags = LOCK_F_ANYWHERE | LOCK_F_NOW;
+    command.mode = LOCK_EXCLUSIVE;
+    command.paths = &path;
+    command.n_paths = 1;
+    command.token = h->token;
+    /* After a failure, the lock only becomes free later. */
+    (void)cluster_command(fs, &command, fs->options->timeout_ms, NULL, NULL);
+}
+
 bool loss_queue_finish(struct fs *fs)
 {
     loss_queue_drain(fs);
@@ -86,6 +108,8 @@ bool loss_queue_finish(struct fs *fs)
             release_unheld(fs, e->lease);
         else if (e->type == LEASE_NOT_RELEASED && !fs->closed)
             revalidate_lease(fs, e->lease);
+        else if (e->type == LEASE_PLAIN && !fs->closed)
+            remove_lock_delay(fs, e->lease);
     }
     return has_commands;
 }

@@ -87,11 +87,17 @@ static bool is_needed(const struct lease *h)
     return lease_is_locked(h) || stopping_keeps(h->table->stopping, &h->job.mark);
 }
 
+static void end_lock_file(struct lease *h)
+{
+    auto_renew_stop(h);
+    client_lease_keep(h->deadline, auto_renew_is_active(h));
+}
+
 /* Stop renewing a lease that no running process holds, and have the mount release it. */
 static void release_unheld(struct lease *h)
 {
     if (is_lock_file(h)) { /* It expires instead, so it never ends sooner than a plain lease. */
-        auto_renew_end_lock_file(h);
+        end_lock_file(h);
         return;
     }
     if (h->succession != NULL || !h->is_unheld)
@@ -227,10 +233,10 @@ void auto_renew_lock_file(struct lease *h)
 
 void auto_renew_end_lock_file(struct lease *h)
 {
-    if (!is_lock_file(h))
-        return;
-    auto_renew_stop(h);
-    client_lease_keep(h->deadline, auto_renew_is_active(h));
+    if (is_lock_file(h))
+        end_lock_file(h);
+    if (h->lock_delay_ms != 0 && h->table->margin.grace_ms != 0)
+        (void)lease_effect_add(h, LEASE_PLAIN);
 }
 
 void auto_renew_pinned(struct lease *h)

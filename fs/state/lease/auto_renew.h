@@ -59,8 +59,8 @@ void auto_renew_start(struct lease *h);
  * expires where the table says "released", so that it never ends sooner than a plain lease. */
 void auto_renew_lock_file(struct lease *h);
 
-/* Stop renewing a lock file, and let it expire.  Has no effect with `autorenew`, or after
- * `keep`. */
+/* Make a lock file a plain lease, which expires and has no lock-delay.  Has no effect with
+ * `autorenew`, or after `keep`. */
 void auto_renew_end_lock_file(struct lease *h);
 
 /* Record that the cluster shows the lease as pinned, so that it is a plain lease here too. */

@@ -23,6 +23,7 @@ enum lease_effect_type {
     /* Queued in lease_table.commands. */
     LEASE_UNHELD,       /* Release the auto-renewed lease, because its holder has exited. */
     LEASE_NOT_RELEASED, /* Query the lease, which is live again and may have missed an event. */
+    LEASE_PLAIN,        /* Remove the lock-delay of a lock file that has become a plain lease. */
 };
 
 /* The facts that decide whether and when a lease's job is stopped.  The end of the lease erases them. */

@@ -86,6 +86,15 @@ void lease_pin(struct lock_table *t, struct hold *h)
     digest_hold(t, h, true);
 }
 
+void lease_remove_lock_delay(struct lock_table *t, struct hold *h)
+{
+    if (!h->has_extra)
+        return;
+    digest_hold(t, h, false);
+    hold_extra(h)->lock_delay_ms = 0;
+    digest_hold(t, h, true);
+}
+
 bool lease_is_pinned(const struct lock_table *t, const struct hold *h)
 {
     const struct hold *at = h;

@@ -54,3 +54,23 @@ TEST(test_shared_tree_lock_prevents_a_reinstatement)
            {"s2 acquire .holdfast by=t S", "ok #3 | granted .holdfast t S#3"},
            {"s1 " REINSTATE, "conflict"});
 }
+
+#define DELAYED_LEASE                                                                              \
+    {"@0 level level=11", "ok"}, {"open ttl=9000", "ok s1 d9000"},                                 \
+        {"open ttl=9000", "ok s2 d9000"},                                                          \
+        {"s1 acquire a by=o1 X kind=excl ttl=100 delay=500 in=1", "ok #1 d100 | granted a o1 X#1"}
+
+TEST(test_pinned_lease_can_lose_its_lock_delay)
+{
+    SCRIPT(DELAYED_LEASE, {"s1 renew a token=1 pin", RENEWED},
+           {"@50 s1 convert a token=1 X now", "ok #1 d100"},
+           {"@99 s2 acquire a by=w X", "conflict holder=o1"},
+           {"@101 s2 acquire a by=w X", "ok #2 | ended a o1 X#1 expired; granted a w X#2"});
+}
+
+TEST(test_lock_file_and_kept_lease_keep_their_lock_delay)
+{
+    SCRIPT(DELAYED_LEASE, {"s2 convert a token=1 X now", "in_use"});
+    SCRIPT(DELAYED_LEASE, {"s1 renew a token=1 pin handover=keep", RENEWED},
+           {"s2 convert a token=1 X now", "in_use"});
+}
