@@ -103,8 +103,8 @@ def outdated_program_stops_the_playbook(op):
             tr -cd '[:print:]'""")
     check("too old" in op.type("a", "sh /root/old-mount"), "the node does not refuse the hello")
     output, _ = play(op, "-e holdfast_metrics_address=0.0.0.0", 2)
-    # Under a policy, the node reports the host of the certificate, not the one that a client claims.
-    check("mount.holdfast/0.9.0 on host a," in output, f"the playbook does not name the host: {output[-1500:]}")
+    # Under a policy, the node reports the certificate, not the host that a client claims.
+    equal(set(re.findall(r"refused mount.holdfast/0.9.0 on host (\S+),", output)), {"client/root@a"}, "the named hosts")
     equal(node_pids(op), pids, "the nodes' processes")
 
 

@@ -65,7 +65,7 @@ LOCKER_PROGRAM = """\
 exec 9>"$1"
 flock 9 || exit
 # systemd also signals the processes that appear while it stops a unit.
-trap 'trap "" TERM; sleep 0.3; cat "$1" >"$2" 2>&1; exit' TERM
+trap 'trap "" TERM; sleep 0.3; cat "${1%/*}/.holdfast/locks/${1##*/}" >"$2" 2>&1; exit' TERM
 touch /run/locker.$$
 while :; do sleep 0.1; done
 """
