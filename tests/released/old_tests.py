@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import NoReturn
 
+from cases import variants
 from cluster import PROGRAMS
 from released import PREVIOUS
 from runner.end_to_end import is_sanitized
@@ -53,6 +54,11 @@ HARNESS_EDITS = (
      '*map(str, arguments), '
      '*["--now"] * (arguments[:1] == ("break",) and os.environ["HOLDFAST_TEST_OLD"] != "clients"), "--cluster",'),
     ("run_command/case_run_at_least.py", '"--grace", "0"', '"--grace", "1s"'),  # So does a grace period of 0.
+    *((name, '"--grace", "0"', '"--grace", "1ms"')
+      for name in ("case_run.py", "run_command/case_run_descendants.py", "run_command/case_run_names.py")),
+    ("run_command/case_run_daemons.py", '("0", False)', '("1ms", False)'),
+    # The release's manual says that JSON can get new fields.
+    ("lib/json_shapes.py", 'sorted(value.keys() - SHAPES[shape].keys() - {"format"})', "[]"),
     # A 409 has two more members.
     ("case_http.py", 'equal(set(other.json), {"lock_acquired"',
      'equal(set(other.json) - {"note", "detail"}, {"lock_acquired"'),
@@ -156,10 +162,11 @@ class OldTest:
     old: str | None
     build: Path
     omit: tuple[str, ...] = ()  # Test functions of the module that the job leaves out.
+    variant: str = ""  # The argument of a case that has a line "# variants:".
 
     def command(self) -> list[str]:
         if not self.name.startswith("fs_"):
-            return self.release.python(self.release.script(self.name), self.build)
+            return self.release.python(self.release.script(self.name), self.build, *self.variant.split())
         # The release's runner selects by substring.  The dot keeps fs_flock from selecting fs_flock_diff.
         pattern = self.name if "." in self.name else self.name + "."
         return self.release.python(self.release.e2e / "fs" / "run", self.build, pattern)
@@ -170,7 +177,8 @@ class OldTest:
                # tests/isolate hides /tmp except for the directories on PATH, and the links may lead to a build there.
                "PATH": f"{os.environ['PATH']}:{current}",
                **({"HOLDFAST_TEST_SLOW": "1"} if is_sanitized(current) else {})}
-        return Job(f"{PREVIOUS}/{f'old-{self.old}/' if self.old else ''}{self.name}",
+        name = f"{self.name}-{self.variant}" if self.variant else self.name
+        return Job(f"{PREVIOUS}/{f'old-{self.old}/' if self.old else ''}{name}",
                    [str(TESTS / "python"), "-m", "old_tests", self.name, *self.command()],
                    declared_seconds(self.release.script(self.name)), env=env, has_totals=True,
                    is_quiet=self.name.partition(".")[0] in quiet_tests())
@@ -265,9 +273,10 @@ def selection(release: Release, old: str | None, is_short: bool) -> dict[str | N
 
 def split(job: OldTest, omitted: set[str], failing: set[str]) -> list[OldTest]:
     """Leave the `omitted` tests out of a module's job, and give each `failing` test a job of its own, because it stops
-    halfway and leaves locks on the shared mount."""
+    halfway and leaves locks on the shared mount.  A case gets one job for each variant."""
     if not job.name.startswith("fs_"):
-        return [job]
+        return [replace(job, variant=" ".join(arguments))
+                for arguments in variants(str(job.release.script(job.name))).values()]
     module, _, named = job.name.partition(".")
     functions = job.release.functions(module)
 

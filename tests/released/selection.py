@@ -53,6 +53,11 @@ EXCLUDED = {
     "they wait for the lookup with which the daemon evicts a name, which it needs only before Linux 6.18":
         "fs_only_files.test_lock_directory_of_another_mount_works_as_cwd fs_reopen.test_open_name_keeps_its_path "
         "fs_unmount",
+    "their own process loses a lock on a mount with lost=, which now sends SIGKILL after that signal":
+        "fs_lost_once fs_lease_replacement.test_refused_call_does_not_revive_a_lease_that_another_client_has_released "
+        "fs_command_order.test_creator_learns_of_a_lease_that_ends_during_flock "
+        "fs_command_order.test_holder_is_signalled_if_its_lease_expires_during_its_flock "
+        "fs_command_order.test_loss_is_not_reported_again_to_a_holder_that_knows_of_it",
     "the current version opens the same archives":
         "stored",
     "they expect a guess that 2.0.0 does not make, such as the name that a mistyped option resembles":
