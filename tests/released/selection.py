@@ -58,6 +58,8 @@ EXCLUDED = {
         "fs_command_order.test_creator_learns_of_a_lease_that_ends_during_flock "
         "fs_command_order.test_holder_is_signalled_if_its_lease_expires_during_its_flock "
         "fs_command_order.test_loss_is_not_reported_again_to_a_holder_that_knows_of_it",
+    "it locks by rename, which now saves a file, and then waits forever for the event of a renamed lock":
+        "json",
     "the current version opens the same archives":
         "stored",
     "they expect a guess that 2.0.0 does not make, such as the name that a mistyped option resembles":
