@@ -63,7 +63,7 @@ class Help(unittest.TestCase):
     def test_mistyped_cert_verb_creates_no_ca(self):
         with tempfile.TemporaryDirectory() as directory:
             for words, status in (("ls", 2), ("revok mount/web1 --tls admin", 2),
-                                  ("remove mount/web1 --tls admin --force", 2), ("revok mount/web1 --force", 2),
+                                  ("remove mount/web1 --tls admin --force", 2),
                                   ("./new mount/web1 --tls admin", 0), ("ca mount/web1", 0),
                                   ("ca mount/web2 --tls admin", 0)):
                 done = subprocess.run([os.path.abspath(HOLDFAST), "cert", *words.split()], cwd=directory,

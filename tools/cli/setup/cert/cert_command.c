@@ -60,9 +60,9 @@ int cli_cert_command(struct cli *cli, const struct cli_options *options, int n, 
 {
     /* The first word is a verb or a CA directory.  `cert revok client/ann --tls DIR` must not create
      * a CA and succeed, because the user would believe that the certificate is revoked.  Without
-     * --tls, `cert revoke` works only on a node, where only --force gets past check_new_ca(). */
+     * --tls, `cert revoke` works only on a node, where check_new_ca() refuses a new CA. */
     bool is_unknown = n > 0 && strchr(words[0], '/') == NULL && access(words[0], F_OK) < 0;
-    if (is_unknown && (n == 1 || cli->tls_dir != NULL || options->admin.force))
+    if (is_unknown && (n == 1 || cli->tls_dir != NULL))
         return cli_fail(EXIT_USAGE,
                         "cert has no subcommand '%s' (see holdfast cert --help); for a new CA "
                         "directory, write ./%s and the certificate names",
