@@ -8,7 +8,8 @@ from mountlib import RENEWED_TTL_S
 from two_hosts import Host, finish, start_cluster
 
 GRACE_S = 600  # No test can wait for it.
-OPTIONS = f"ttl={int(RENEWED_TTL_S * 1000)}ms,session_ttl=1h,timeout=60s,protect,grace={GRACE_S}s"
+OPTIONS = f"ttl={int(RENEWED_TTL_S * 1000)}ms,session_ttl=1h,timeout=60s"
+PROTECT = f"protect,grace={GRACE_S}s"
 PRELUDE = """
 def create(name, *writes):
     fd = os.open(name, os.O_CREAT | os.O_EXCL | os.O_WRONLY)
@@ -53,8 +54,9 @@ def later_keep_gets_the_grace_period_again(a, b):
 
 def main(t):
     c = start_cluster(t)
-    a, b, signaling = (Host(c.mount(name, options=f"{OPTIONS},host={name}{more}"), "jobs")
-                       for name, more in (("a", ""), ("b", ""), ("c", ",lost_scope=all")))
+    # This process holds the locks of b, whose unmount must not stop it.
+    a, b, signaling = (Host(c.mount(name, options=f"{OPTIONS},host={name},{more}"), "jobs")
+                       for name, more in (("a", PROTECT), ("b", "noprotect"), ("c", PROTECT + ",lost_scope=all")))
     a.mkdir("")
     try:
         renewed_lock_file_is_free_at_its_expiry(a, b)
