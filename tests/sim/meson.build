@@ -168,6 +168,7 @@ foreach name, args : {
   'sim-quick-expiry-during-rename': ['--seeds', '13200204-13200204', '--waits'],
   'sim-quick-loss-before-crash': ['--seeds', '13000416-13000416', '--mounts', '--lock-first'],
   'sim-quick-waiter-during-rename': ['--seeds', '8310215-8310215', '--jobs', '--gates'],
+  'sim-quick-expiry-during-kill': ['--seeds', '2400953-2400953', '--jobs'],
   'sim-quick-replaced-new-leader': ['--seeds', '9220745-9220745', '--mounts'],
   'sim-quick-pool-waiter': ['--seeds', '8602935-8602935', '--mounts'],
   'sim-quick-renamed-report': ['--seeds', '8604037-8604037', '--mounts'],

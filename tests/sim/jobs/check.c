@@ -133,13 +133,18 @@ static void check_confirmed(const struct sim_job *j, const struct sim_lock *l)
     /* If an outage hides the break, the job can exit before the mount has searched for it.  No process
      * then holds a lease, and any other lock awaits unknown members for the grace period. */
     bool was_hidden = j->signaled_ns > l->ended_ns + REACTION_NS;
-    uint64_t limit_ns = HEARD_NS + (was_hidden ? j->mount->options.grace_ms * NS_PER_MS : 0);
+    uint64_t grace_ns = j->mount->options.grace_ms * NS_PER_MS;
+    uint64_t due_ns = j->exited_ns + (was_hidden ? grace_ns : 0);
+    /* The same applies if the job exits before the search for a lock that expires with the session. */
+    if (j->mount->session_lost_ns > j->signaled_ns && j->mount->session_lost_ns <= j->exited_ns &&
+        j->exited_ns < j->mount->session_lost_ns + REACTION_NS)
+        due_ns = j->exited_ns + grace_ns;
     /* A daemon that has restarted since the break may find no process for a lease either. */
     was_stopped &=
         !sim_lock_is_lease(l) ||
         (!was_hidden && has_run_for(j->mount, world_now_ns(sim_job_world(j)) - l->ended_ns));
     if (l->stop_token != 0 && was_stopped && !l->is_changed && has_run_for(j->mount, HEARD_NS) &&
-        was_served_after(j->mount, j->exited_ns + limit_ns))
+        was_served_after(j->mount, due_ns + HEARD_NS))
         fail(j, j->holder, "has exited with its job, but its mount does not confirm ", l->name);
 }
 

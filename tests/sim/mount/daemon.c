@@ -185,6 +185,8 @@ static void on_session(void *arg, enum client_session_event event)
         keeper_plan(m, STEPS_MAX); /* Kill it while lost locks are being reported. */
     if (event == CLIENT_SESSION_OPENED && m->daemon->had_session)
         fs_on_gap(&m->daemon->fs);
+    if (event == CLIENT_SESSION_LOST)
+        m->session_lost_ns = world_now_ns(m->site.world);
     m->daemon->had_session = true;
     fs_on_session(&m->daemon->fs, event);
 }

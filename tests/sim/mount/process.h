@@ -297,6 +297,7 @@ struct mount {
     uint64_t asleep_ns; /* World time until which the host is stopped. */
     uint64_t awake_ns;  /* The mount's clock at the end of the latest stop or daemon restart. */
     uint64_t served_ns; /* World time at which the latest call began that the cluster served. */
+    uint64_t session_lost_ns; /* World time of the session's latest local expiry, or 0. */
     struct incidents incidents;
     struct buf lost_leases;     /* The tokens of leases that the mount has left to expire. */
     struct buf exited_keepers;  /* The PIDs of exited processes whose leases the mount renewed. */
