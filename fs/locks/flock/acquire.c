@@ -150,7 +150,8 @@ void lock_request_send_step(struct lock_request *r, enum step step)
         command.wait_ms = step == STEP_ACQUIRE && r->want.sleep ? UINT64_MAX : 0;
         command.limit = r->handle->wait.spec.limit;
         command.entry_id = r->handle->wait.entry_id;
-        command.agent = lock_request_agent(r);
+        /* The cluster would take a kept lock for the caller's own, and report a false deadlock. */
+        command.agent = kept_lock_is_of_caller(r) ? 0 : lock_request_agent(r);
         command.pid = r->want.pid;
         command.uid = r->request.caller.uid;
         command.gid = r->request.caller.gid;

@@ -65,12 +65,14 @@ static void take_over(struct lock_owner *kept, struct lock_request *r)
     r->may_hold = true;
 }
 
-static struct lock_owner *find_kept(const struct lock_request *r)
+static struct lock_owner *find_kept(const struct lock_request *r,
+                                    bool (*matches)(const struct lock_owner *,
+                                                    const struct lock_request *))
 {
     for (const struct lock_file *f = lock_request_fs(r)->flock->lock_files; f != NULL;
          f = f->hh.next) {
         FOREACH_OWNER(kept, f) {
-            if (is_requested(kept, r))
+            if (matches(kept, r))
                 return kept;
         }
     }
@@ -82,13 +84,24 @@ void kept_lock_on_request(struct lock_request *r)
     struct lock_owner *kept;
     if (lock_request_fs(r)->jobs.stopping.members == NULL || lock_request_was_begun(r))
         return;
-    while ((kept = find_kept(r)) != NULL) {
+    while ((kept = find_kept(r, is_requested)) != NULL) {
         if (can_take_over(kept, r)) {
             take_over(kept, r);
             return;
         }
         flock_drop_owner(kept);
     }
+}
+
+static bool was_closed_by_caller(const struct lock_owner *kept, const struct lock_request *r)
+{
+    return kept->is_closed && process_equal(kept->process, r->process);
+}
+
+bool kept_lock_is_of_caller(const struct lock_request *r)
+{
+    return !LIST_EMPTY(&lock_request_fs(r)->jobs.stopping.jobs) &&
+           find_kept(r, was_closed_by_caller) != NULL;
 }
 
 void kept_lock_on_close(const struct lock_owner *kept)

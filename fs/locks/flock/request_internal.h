@@ -139,6 +139,9 @@ void flock_uncover(struct lock_owner *l);
 /* Call before a request sends its first command. */
 void kept_lock_on_request(struct lock_request *r);
 
+/* Return true if the mount keeps a lock that the calling process has closed. */
+bool kept_lock_is_of_caller(const struct lock_request *r);
+
 /* Call when a closed lock begins to wait for its job, whose request may already be queued. */
 void kept_lock_on_close(const struct lock_owner *kept);
 

@@ -191,6 +191,22 @@ def test_other_lock_of_a_holder_that_has_left_waits_for_the_job():
             assert "worker" not in taker.returned()
 
 
+def test_holder_that_has_left_waits_for_its_lost_lock_without_a_deadlock():
+    code = (f"fd = lockf('job'); worker(); await_signal('holder'); {CLOSE}; await_signal('idle', signal.SIGUSR1); "
+            "lockf('job'); stay('again')")
+    with racing(f"{LONG_GRACE},{SHORT_SESSION}", "") as race, Job(race, code) as job:
+        job.pid("holder")
+        job.pid("worker")
+        race.gate.partition()
+        job.pid("idle")
+        race.gate.reconnect()
+        job.proceed()
+        wait_for(lambda: job.other.mount.read(job.other.lock_name("job"))["waiters"] == "1")
+        race.mounts[0].kill_daemon()
+        os.kill(job.pid("worker"), signal.SIGKILL)
+        job.pid("again")
+
+
 def test_break_of_one_hold_stops_no_other_holder_of_the_name():
     acquires = "fd = opened('.wait=1m,limit=3/job')", "fd = opened('job'); fcntl.flock(fd, fcntl.LOCK_SH)"
     launches = (
