@@ -5,6 +5,7 @@
 #include "fs/host/sys/open_files.h"
 #include "fs/locks/file/tree_lock.h"
 #include "fs/locks/flock/handle_locks.h"
+#include "fs/state/fuse/reply.h"
 #include "fs/state/inode/lease_kind.h"
 #include "fs/state/lease/auto_renew.h"
 #include "raftstore/base/log.h"
@@ -70,6 +71,9 @@ static void on_changed(struct file_change *c, int error)
         c->handle != nullptr || bytes_equal(buf_bytes(&lease->draft), buf_bytes(&c->text));
     if (error == 0 && has_draft)
         draft_drop(lease);
+    /* A stored draft changes the size without a write that the kernel would notice. */
+    if (error == 0 && c->handle == nullptr)
+        fs_notify_attr_changed(c->request.fs, c->inode->number);
     if (error != 0 && t->starts_storing) {
         lease->stores_text = false;
         lease_changed(lease);
