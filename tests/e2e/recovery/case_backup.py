@@ -2,6 +2,8 @@
 """`holdfast backup` refuses unsafe restores, and a restore keeps the revocations that a surviving file knows."""
 # seconds: 60
 # sanitized: no
+import os
+
 from cluster import check, equal, run_case
 from host_backups import CA, COPY, DATA, REINSTALL, RESTORE, STOP, use
 from machines import Machines
@@ -62,7 +64,11 @@ def revocations_survive_corrupt_data(typist):
 
 def returning_node_supplies_revocations(typist):
     typist.type("a", f"{REINSTALL}; {RESTORE} backup && {use('old-ann')}")
-    typist.type("b", f"rm -f {COPY}; holdfast cluster join a:7100")
+    # The old data has the only record of the revocations, so it must stay until they are saved.
+    tls = os.path.dirname(COPY)
+    typist.type("b", f"rm -f {COPY}; mount --bind -o ro {tls} {tls}")
+    typist.refused("b", "holdfast cluster join a:7100", 73, COPY, "Read-only")
+    typist.type("b", f"umount {tls} && holdfast cluster join a:7100")
     check_later_changes_apply(typist)
 
 
