@@ -98,7 +98,7 @@ def job_that_grows_after_a_foreign_process_ends_before_the_next_grant():
             "os.seteuid(65534); os.kill(pid, signal.SIGUSR1); os.seteuid(0); os.wait()"
             f"{CLONE}for i in range({2 * N_PROCESSES}): clone(i)\nstay('holder')")
     code = under_run(work, 3 * GRACE_S, ("setpriv", "--bounding-set=-kill", "--inh-caps=-kill"))
-    with racing(OPTIONS, "", HostGate) as race, Job(race, code) as job:
+    with racing(OPTIONS, "", gate_class=HostGate) as race, Job(race, code) as job:
         job.pid("idle")
         partition(job)
         job_ends_before_the_next_grant(job, partition, 2 * N_PROCESSES)
@@ -125,7 +125,7 @@ def main(t):
                            (exited_workers_do_not_shorten_the_grace_period, OBEYS_SIGTERM),
                            (job_that_grows_in_its_last_second_ends_before_the_next_grant, GROWS_LATE)):
             print(test.__name__, lock.__name__, fault.__name__, flush=True)
-            with racing(OPTIONS, "", HostGate) as race, Job(race, lock(work)) as job:
+            with racing(OPTIONS, "", gate_class=HostGate) as race, Job(race, lock(work)) as job:
                 give_service_weight(race.mounts[0].daemon(), race.mounts[0].process.pid)
                 job.pid("holder")
                 test(job, fault)

@@ -214,14 +214,14 @@ class Race:
 
 
 @contextlib.contextmanager
-def racing(options="", other_options=None, mount_class=Mount):
+def racing(options="", other_options=None, mount_class=Mount, gate_class=RequestGate):
     """Yield a Race.  The other mount has the same options unless `other_options` is given."""
     def with_host(host, more):
         return ",".join(filter(None, ("host=" + host, more)))
 
     with tempfile.TemporaryDirectory(prefix="holdfast-fs-") as base:
         raft, front, behind = free_ports(3)
-        gate = RequestGate()
+        gate = gate_class()
         gate.listen(front, behind)
         node = Node(base, (raft, front), ("--listen", f"127.0.0.1:{raft},127.0.0.1:{behind}"))
         try:
