@@ -2,13 +2,14 @@
 
 The host runs the holder of a lock and the first waiters in its queue.  The live waiter is the last in the queue.
 
-Each round starts a new cluster in a private network namespace.  One client acquires the lock, seven more wait, and the
-live waiter joins the queue last.  The tool queries the service to confirm each step.  After a random delay of up to a
-third of the TTL, nftables drops every packet of the first eight clients, and their processes are stopped.  The servers
-therefore see no FIN, RST or ACK.  The time runs from the drop until the live waiter reports that it has the lock.
+Each round starts a new cluster in private network and PID namespaces.  One client acquires the lock, seven more wait,
+and the live waiter joins the queue last.  The tool queries the service to confirm each step.  After a random delay of
+up to a third of the TTL, nftables drops every packet of the first eight clients, and their processes are stopped.  The
+servers therefore see no FIN, RST or ACK.  The time runs from the drop until the live waiter reports that it has the
+lock.
 
 - mount
-    each client is: `flock(1)`; the eight clients share one mount, which fails with them
+    each client is: `flock(1)`; the eight clients share one mount with the default `grace=`, which fails with them
     the TTL is: `session_ttl=`
 - `holdfast run`
     each client is: a process with `--cluster` and the default `--grace`
@@ -41,7 +42,8 @@ from typing import Any, NamedTuple
 import harness
 import peers_services as services
 import silent_failure
-from peers_bench.table import CLIENT_TTL_S, DEAD_WAITERS, RUN_GRACE_S, Figures
+from peers_bench import pid_namespace
+from peers_bench.table import CLIENT_TTL_S, DEAD_WAITERS, GRACE_S, Figures
 
 import cluster as lib  # type: ignore[import]  # harness sets the import path.
 from gateway import Gateway  # type: ignore[import]
@@ -52,7 +54,7 @@ JOB = ["sh", "-c", "echo acquired; exec sleep 3600"]
 HERE = os.path.dirname(os.path.abspath(__file__))
 PYTHON_CLIENT = ["env", f"PYTHONPATH={HERE}/../../clients/python", sys.executable, os.path.join(HERE, "client.py")]
 # Long enough for a service that grants a full lease to each dead waiter in turn.
-LIMIT_S = (DEAD_WAITERS + 3) * (CLIENT_TTL_S + RUN_GRACE_S)
+LIMIT_S = (DEAD_WAITERS + 3) * (CLIENT_TTL_S + GRACE_S)
 
 
 class Clients(NamedTuple):
@@ -71,13 +73,14 @@ def holdfast(interface: str, t: Any, _at_end: services.Endings) -> Clients:
         return sum(lock["n_holds"] + lock["n_waiters"] for lock in c.cli_json("ls")["locks"])
 
     if interface == "mount":
+        t.protects = True
         failing, live = (c.mount(host, options=f"session_ttl={CLIENT_TTL_S}s,host={host}")
                          for host in ("failing", "live"))
         return Clients(["flock", failing.path(LOCK), *JOB], ["flock", live.path(LOCK), *JOB], n_clients,
                        (failing.process,))
     if interface == "run":
         argv = [t.program("holdfast"), "run", "--cluster", c.addresses(), "--ttl", f"{CLIENT_TTL_S}s",
-                "--grace", f"{RUN_GRACE_S}s", "--wait", "1h", LOCK, "--", *JOB]
+                "--grace", f"{GRACE_S}s", "--wait", "1h", LOCK, "--", *JOB]
     else:
         gateways = [Gateway(c, str(i)).wait_ready() for i in range(services.NODES)]
         argv = [*PYTHON_CLIENT, "holdfast", ",".join(f"http://{g.host}:{g.port}" for g in gateways), LOCK,
@@ -163,8 +166,7 @@ def recovery_s(t: Any, clients: Clients, silence: silent_failure.Silence) -> flo
         kill_all([*clients.daemons, *started])
 
 
-def measure(row: str, build: str, parent: str) -> tuple[Figures, list[str]]:
-    """Measure one of ROWS on a new cluster with its data below `parent`.  Return the result and any errors."""
+def measure_in(parent: str, row: str, build: str) -> tuple[Figures, list[str]]:
     figures: Figures = {}
     problems: list[str] = []
     endings: services.Endings = []
@@ -180,3 +182,8 @@ def measure(row: str, build: str, parent: str) -> tuple[Figures, list[str]]:
     except harness.FAILURES as e:
         problems.append(str(e))
     return figures, problems
+
+
+def measure(row: str, build: str, parent: str) -> tuple[Figures, list[str]]:
+    """Measure one of ROWS on a new cluster with its data below `parent`.  Return the result and any errors."""
+    return pid_namespace.call_in_directory(measure_in, parent, row, build)

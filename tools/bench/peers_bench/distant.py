@@ -13,12 +13,12 @@ import statistics
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Any
 
 import harness
 import peers_services as services
 import slow_network
+from peers_bench import pid_namespace
 
 BEGIN = "<!-- tools/bench/peers --distant writes from here -->"
 DISTANCE_MS = 30
@@ -69,18 +69,19 @@ def cycles_per_s(mount: Any, exist: bool) -> float:
         return sum(pool.map(cycles, paths)) / (time.monotonic() - began)
 
 
-def measure(build: str, rounds: int) -> tuple[dict[str, float], list[float], list[str]]:
+def measure(parent: str, build: str, rounds: int) -> tuple[dict[str, float], list[float], list[str]]:
     """Return each command's time, the rates on free names and on files, and the daemons' errors."""
     problems: list[str] = []
-    with harness.workspace(build, slow_network.MEMORY, problems) as t, contextlib.ExitStack() as stack:
+    with harness.workspace(build, parent, problems) as t, contextlib.ExitStack() as stack:
         endings: services.Endings = []
         cluster, etcd = t.cluster(services.NODES, tls=True).start(), services.etcd(t, "", endings)
         for ending in endings:
             stack.callback(ending)
         leader = etcd.targets[0]
         delay_only([leader, *cluster.addresses().split(",")])
-        mount = cluster.mount("a", options="defaults")
-        Path(t.directory).chmod(0o755)
+        mount = harness.default_mount(cluster, "a")
+        for directory in parent, t.directory:
+            os.chmod(directory, 0o755)
         env = dict(os.environ, LOCKS=mount.dir, HOLDFAST=shutil.copy(t.program("holdfast"), t.directory), ETCD=leader)
         times = {title: statistics.median([elapsed_ms(script, env) for _ in range(1 + rounds)][1:])
                  for title, script in COMMANDS.items()}
@@ -93,7 +94,8 @@ def table(build: str, rounds: int, problems: list[str]) -> str:
         problems.append("etcd or etcdctl is not installed; run tools/deps peers")
         return ""
     (near, _, near_errors), (far, rates, far_errors) = (
-        slow_network.call(build, slow_network.Delays(ms, 0), measure, build, rounds)
+        slow_network.call(build, slow_network.Delays(ms, 0), pid_namespace.call_in_directory, measure,
+                          slow_network.MEMORY, build, rounds)
         for ms in (0, DISTANCE_MS))
     problems += near_errors + far_errors
     rows = [f"| {title} | {(ms - near[title]) / DISTANCE_MS:.0f} | {ms:.0f} ms |\n" for title, ms in far.items()]

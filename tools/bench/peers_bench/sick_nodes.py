@@ -19,7 +19,6 @@ import functools
 import http.client
 import itertools
 import json
-import multiprocessing
 import os
 import random
 import shutil
@@ -28,6 +27,7 @@ import subprocess
 import threading
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -35,6 +35,7 @@ import harness
 import peers_services as services
 import silent_failure
 import slow_network
+from peers_bench import pid_namespace
 from peers_bench.client_failure import JOB, has_lock, kill_all
 
 import cluster as lib  # type: ignore[import]  # harness sets the import path.
@@ -95,7 +96,7 @@ class Holdfast:
         self.nodes = [c.add_node(i, host.address, (7000, 7100)) for i, host in enumerate(hosts, 1)]
         self.processes = [self.start(i) for i in range(len(hosts))]
         c.wait_leader()
-        self.gateway, self.mount = Gateway(c).wait_ready(), c.mount("a")
+        self.gateway, self.mount = Gateway(c).wait_ready(), harness.default_mount(c, "a")
         self.holder = lib.Process(t, "holder", [t.program("holdfast"), "run", "--cluster", c.addresses(), "job", "--",
                                                 *JOB])
 
@@ -267,10 +268,10 @@ def observe(s: Service, fault: str) -> Result:
     return Result(max(b - a for a, b in itertools.pairwise(times)), s.has_lost_lock(), caught_up)
 
 
-def measure(service: type[Service], fault: str, build: str, problems: list[str]) -> list[Result]:
+def measure(service: type[Service], fault: str, build: str, parent: str, problems: list[str]) -> list[Result]:
     """Return the result of one run on a new cluster, or none after a failure."""
     try:
-        with silent_failure.private_network(), harness.workspace(build, slow_network.MEMORY, problems) as t:
+        with silent_failure.private_network(), harness.workspace(build, parent, problems) as t:
             shell("ip link add lan up type bridge; ip address add 10.98.0.100/24 dev lan")
             try:
                 return [observe(service(t, [Host(t, i + 1) for i in range(services.NODES)]), fault)]
@@ -281,9 +282,9 @@ def measure(service: type[Service], fault: str, build: str, problems: list[str])
         return []
 
 
-def measure_round(fault: str, build: str) -> tuple[list[Result], list[Result], list[str]]:
+def measure_round(parent: str, fault: str, build: str) -> tuple[list[Result], list[Result], list[str]]:
     problems: list[str] = []
-    return measure(Holdfast, fault, build, problems), measure(Etcd, fault, build, problems), problems
+    return measure(Holdfast, fault, build, parent, problems), measure(Etcd, fault, build, parent, problems), problems
 
 
 def cells(results: list[Result]) -> str:
@@ -301,8 +302,10 @@ def table(build: str, rounds: int, problems: list[str]) -> str:
     for fault in FAULTS:
         ours: list[Result] = []
         theirs: list[Result] = []
-        with multiprocessing.get_context("fork").Pool(PARALLEL_ROUNDS) as pool:
-            for holdfast, etcd, failures in pool.starmap(measure_round, [(fault, build)] * rounds, chunksize=1):
+        with ThreadPoolExecutor(PARALLEL_ROUNDS) as pool:
+            calls = [pool.submit(pid_namespace.call_in_directory, measure_round, slow_network.MEMORY, fault, build)
+                     for _ in range(rounds)]
+            for holdfast, etcd, failures in (call.result() for call in calls):
                 ours += holdfast
                 theirs += etcd
                 problems += failures

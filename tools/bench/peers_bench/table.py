@@ -73,11 +73,11 @@ SLOW_LABELS = {
 }
 
 CLIENT_TTL_S = 10
-RUN_GRACE_S = 5  # The default of `holdfast run`.
+GRACE_S = 5  # The default of a mount and of `holdfast run`.
 DEAD_WAITERS = 7
 CLIENT_LABELS = {
-    "holdfast-reopen": "Holdfast, mount, `flock`",
-    "holdfast-native": f"Holdfast, `holdfast run` (includes {RUN_GRACE_S} s of grace period)",
+    "holdfast-reopen": f"Holdfast, mount, `flock` (includes {GRACE_S} s of grace period)",
+    "holdfast-native": f"Holdfast, `holdfast run` (includes {GRACE_S} s of grace period)",
     "holdfast-http": "Holdfast, Python client",
     "etcd": "etcd {}, `etcdctl lock`",
     "zookeeper": "ZooKeeper {}, Kazoo",
