@@ -287,6 +287,10 @@ def measure_round(parent: str, fault: str, build: str) -> tuple[list[Result], li
     return measure(Holdfast, fault, build, parent, problems), measure(Etcd, fault, build, parent, problems), problems
 
 
+def measure_isolated(fault: str, build: str) -> tuple[list[Result], list[Result], list[str]]:
+    return pid_namespace.call_in_directory(measure_round, slow_network.MEMORY, fault, build)
+
+
 def cells(results: list[Result]) -> str:
     if not results:
         return "failed | failed"
@@ -303,9 +307,7 @@ def table(build: str, rounds: int, problems: list[str]) -> str:
         ours: list[Result] = []
         theirs: list[Result] = []
         with ThreadPoolExecutor(PARALLEL_ROUNDS) as pool:
-            calls = [pool.submit(pid_namespace.call_in_directory, measure_round, slow_network.MEMORY, fault, build)
-                     for _ in range(rounds)]
-            for holdfast, etcd, failures in (call.result() for call in calls):
+            for holdfast, etcd, failures in pool.map(measure_isolated, [fault] * rounds, [build] * rounds):
                 ours += holdfast
                 theirs += etcd
                 problems += failures
