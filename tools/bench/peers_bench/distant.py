@@ -89,13 +89,16 @@ def measure(parent: str, build: str, rounds: int) -> tuple[dict[str, float], lis
     return times, rates, problems
 
 
+def measure_isolated(build: str, rounds: int) -> tuple[dict[str, float], list[float], list[str]]:
+    return pid_namespace.call_in_directory(measure, slow_network.MEMORY, build, rounds)
+
+
 def table(build: str, rounds: int, problems: list[str]) -> str:
     if not services.etcd_version() or not shutil.which("etcdctl"):
         problems.append("etcd or etcdctl is not installed; run tools/deps peers")
         return ""
     (near, _, near_errors), (far, rates, far_errors) = (
-        slow_network.call(build, slow_network.Delays(ms, 0), pid_namespace.call_in_directory, measure,
-                          slow_network.MEMORY, build, rounds)
+        slow_network.call(build, slow_network.Delays(ms, 0), measure_isolated, build, rounds)
         for ms in (0, DISTANCE_MS))
     problems += near_errors + far_errors
     rows = [f"| {title} | {(ms - near[title]) / DISTANCE_MS:.0f} | {ms:.0f} ms |\n" for title, ms in far.items()]
