@@ -10,8 +10,6 @@
  * | before a link, a rename or a lock request       | stays, until that call decides  |
  * | the last close after a lock file's truncation   | stays                           |
  *
- * If that call fails, the lease keeps its contents, and its owner can replace them by a rename.
- *
  * A lock file has a draft only between a truncation and the next text or close.  `echo renew >FILE`
  * therefore keeps the text as the note. */
 #ifndef HOLDFAST_FS_CALLS_COMMAND_LEASE_TEXT_H

@@ -203,7 +203,13 @@ static struct lease *own_lease(fuse_req_t req, const char *path, mode_t type)
 static const struct lease *replaced_lease(fuse_req_t req, const struct names *n)
 {
     const struct lease *lease = n->replaces ? own_lease(req, n->to.path, S_IFREG) : NULL;
-    return lease != NULL && lease->stores_text ? lease : NULL;
+    if (lease == NULL || !lease->stores_text)
+        return NULL;
+    /* A plain lease also stores its text after a call that needed the text has failed. */
+    bool is_link = lease->file_id != lease->token;
+    return is_link || kind_after_rename(fuse_request_fs(req), lease, n->to.path) == NAME_LOCK_FILE
+               ? lease
+               : NULL;
 }
 
 /* Return the lease that this rename turns into an ordinary file or directory, or NULL.
