@@ -84,11 +84,9 @@ bool pending_commands_is_lock(const Hf__Command *command)
 
 static bool same_lock(const Hf__Command *a, const Hf__Command *b)
 {
-    /* A request names no thread while its process has a kept lock, which can end at any time. */
-    bool is_same_agent = a->agent == b->agent || a->agent == 0 || b->agent == 0;
     return a->op == b->op && a->kind == b->kind && a->mode == b->mode && a->start == b->start &&
            a->end_inverted == b->end_inverted && (a->wait_ms != 0) == (b->wait_ms != 0) &&
-           is_same_agent && bytes_equal(pack_bytes(a->owner), pack_bytes(b->owner));
+           a->agent == b->agent && bytes_equal(pack_bytes(a->owner), pack_bytes(b->owner));
 }
 
 struct pending_command *pending_commands_find_lock(struct fs *fs, const Hf__Command *command)

@@ -150,8 +150,7 @@ void lock_request_send_step(struct lock_request *r, enum step step)
         command.wait_ms = step == STEP_ACQUIRE && r->want.sleep ? UINT64_MAX : 0;
         command.limit = r->handle->wait.spec.limit;
         command.entry_id = r->handle->wait.entry_id;
-        /* The cluster would take a kept lock for the caller's own, and report a false deadlock. */
-        command.agent = kept_lock_is_of_caller(r) ? 0 : lock_request_agent(r);
+        command.agent = lock_request_agent(r);
         command.pid = r->want.pid;
         command.uid = r->request.caller.uid;
         command.gid = r->request.caller.gid;
@@ -413,13 +412,16 @@ static void handle_upgrade_failure(struct lock_request *r, const Hf__Result *res
  * rollback of a grant to an abandoned command, because the mount learns of that grant too late. */
 #define DEADLOCK_RETRIES 2u
 
-static void retry_deadlock(struct lock_request *r)
+static void handle_deadlock(struct lock_request *r)
 {
-    r->n_deadlocks++;
-    if (r->lock_owner->ranges.n == 0)
+    if (r->n_deadlocks++ >= DEADLOCK_RETRIES) {
+        if (!kept_lock_defers(r))
+            lock_request_fail(r, EDEADLK);
+    } else if (r->lock_owner->ranges.n == 0) {
         flock_release_owner(r->lock_owner); /* Restarts the request. */
-    else
+    } else {
         lock_request_send_step(r, STEP_ACQUIRE);
+    }
 }
 
 static void handle_shared_dropped(struct lock_request *r)
@@ -629,8 +631,8 @@ static void on_response(void *arg, const struct client_result *result)
     } else if (code == LOCK_CONFLICT || code == LOCK_DELAYED) {
         if (!retry_conflict(r, result->result))
             lock_request_fail(r, EAGAIN);
-    } else if (code == LOCK_DEADLOCK && !is_orphan(r) && r->n_deadlocks < DEADLOCK_RETRIES) {
-        retry_deadlock(r);
+    } else if (code == LOCK_DEADLOCK && !is_orphan(r)) {
+        handle_deadlock(r);
     } else if (must_wait_again(r, code)) {
         lock_request_send_step(r, STEP_ACQUIRE);
     } else if (code != LOCK_NOT_FOUND || !lock_request_doubts_removal(r)) {

@@ -1,7 +1,10 @@
 /* Gives a closed lock, which only its stopping job keeps, to a member that requests it again.
  *
  * An equal request takes over the hold, so no other client gets the lock while the job cleans up.  Any
- * other request that conflicts with the hold counts as its explicit release. */
+ * other request that conflicts with the hold counts as its explicit release.
+ *
+ * The cluster still attributes the hold to the thread that acquired it, and can therefore report a
+ * deadlock that the end of the job resolves.  Such a request starts again after the hold's release. */
 #include "fs/locks/flock/request_internal.h"
 
 static bool is_on_same_file(const struct lock_owner *kept, const struct lock_owner *l)
@@ -59,6 +62,7 @@ static void take_over(struct lock_owner *kept, struct lock_request *r)
     l->mark.job = kept->mark.job;
     lock_owner_set(kept, 0, RANGE_END, RANGE_NONE);
     lock_owner_reset_text(kept);
+    kept_lock_on_end(kept);
     lock_owner_detach(kept);
     lock_owner_set_text(l, text);
     lock_owner_changed(l);
@@ -98,10 +102,37 @@ static bool was_closed_by_caller(const struct lock_owner *kept, const struct loc
     return kept->is_closed && process_equal(kept->process, r->process);
 }
 
-bool kept_lock_is_of_caller(const struct lock_request *r)
+bool kept_lock_defers(struct lock_request *r)
 {
-    return !LIST_EMPTY(&lock_request_fs(r)->jobs.stopping.jobs) &&
-           find_kept(r, was_closed_by_caller) != NULL;
+    if (find_kept(r, was_closed_by_caller) == NULL)
+        return false;
+    lock_request_set_step(r, STEP_WAIT_FOR_CANCEL);
+    r->n_deadlocks = 0;
+    r->is_deferred = true;
+    return true;
+}
+
+static void resume_deferred(uv_timer_t *timer)
+{
+    const struct fs *fs = timer->data;
+    struct lock_request *r = LIST_FIRST(&fs->flock->lock_requests);
+    while (r != NULL) {
+        if (!r->is_deferred) {
+            r = LIST_NEXT(r, in_fs);
+            continue;
+        }
+        r->is_deferred = false;
+        flock_run_queue(r->lock_owner); /* May free any request of that owner. */
+        r = LIST_FIRST(&fs->flock->lock_requests);
+    }
+}
+
+void kept_lock_on_end(const struct lock_owner *kept)
+{
+    const struct fs *fs = kept->file->fs;
+    /* The timer lets the release go first, and keeps new requests out of the caller's loop. */
+    if (!fs->closed)
+        (void)uv_timer_start(&fs->flock->deferred_timer, resume_deferred, 0, 0);
 }
 
 void kept_lock_on_close(const struct lock_owner *kept)

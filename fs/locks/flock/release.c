@@ -202,6 +202,8 @@ void flock_drop_owner(struct lock_owner *l)
     bool any = l->adopted == NULL && (l->ranges.n > 0 || l->lost || !TAILQ_EMPTY(&l->requests));
     lock_owner_ref(l);
     lease_lock_keep_loss(l);
+    if (l->is_closed)
+        kept_lock_on_end(l);
     lock_owner_detach(l);
     if (l->ranges.n > 0)
         lock_owner_set(l, 0, RANGE_END, RANGE_NONE);

@@ -406,4 +406,5 @@ void flock_close(struct fs *fs)
     holder_probe_resume(fs);
     interrupted_grant_close(fs);
     uv_close((uv_handle_t *)&fs->flock->wake_timer, NULL);
+    uv_close((uv_handle_t *)&fs->flock->deferred_timer, NULL);
 }

@@ -15,6 +15,7 @@
  *     SESSION ----------- session resumed or ended ---------------------> ACQUIRE
  *     ACQUIRE ----------- granted after an interrupt -------------------> AWAIT_RESTART
  *     AWAIT_RESTART ----- the kernel restarts the call -----------------> ACQUIRE
+ *     ACQUIRE ----------- deadlock while the caller has a kept lock ----> WAIT_FOR_CANCEL
  *     any but UNDO ------ a possible grant has no caller ---------------> UNDO
  *     any with a caller - a close drops the lock owner -----------------> WAIT_FOR_CANCEL
  *

@@ -139,8 +139,12 @@ void flock_uncover(struct lock_owner *l);
 /* Call before a request sends its first command. */
 void kept_lock_on_request(struct lock_request *r);
 
-/* Return true if the mount keeps a lock that the calling process has closed. */
-bool kept_lock_is_of_caller(const struct lock_request *r);
+/* Call when the cluster reports a deadlock.  If the mount keeps a lock that the calling process has
+ * closed, the request waits for the end of a kept lock.  Return: false if the deadlock stands. */
+bool kept_lock_defers(struct lock_request *r);
+
+/* Call before the owner of a closed lock is detached. */
+void kept_lock_on_end(const struct lock_owner *kept);
 
 /* Call when a closed lock begins to wait for its job, whose request may already be queued. */
 void kept_lock_on_close(const struct lock_owner *kept);

@@ -16,7 +16,7 @@ struct lock_want {
 };
 
 enum step {
-    /* Waits for the owner's interrupted requests to finish, or for a rename. */
+    /* Waits for the owner's interrupted requests to finish, a rename, or a kept lock's end. */
     STEP_WAIT_FOR_CANCEL,
     STEP_TRY_UPGRADE, /* Tries a non-blocking flock upgrade from shared to exclusive. */
     STEP_DROP_SHARED, /* The upgrade failed; releases the shared lock. */
@@ -52,6 +52,7 @@ struct lock_request {
     enum orphan_state orphan; /* Only lock_request_set_orphan() assigns it. */
     bool retried;             /* The request was already retried after a conflict. */
     unsigned n_deadlocks;     /* How often it was retried after a deadlock. */
+    bool is_deferred;         /* The end of a kept lock runs its owner's queue. */
     /* Nonzero after a conflict while the holder's RELEASE may be unread (fs.driver.take_requests). */
     uint64_t unread_goal;
     /* The owner may hold the range without the program's knowledge: through an earlier command, one

@@ -20,7 +20,8 @@ struct flock_state {
     /* Waiters for a lock on a pinned lease that `wake_timer` will start again. */
     TAILQ_HEAD(, lock_request) woken_requests;
     uv_timer_t wake_timer;
-    unsigned n_tree_checks; /* Deadlock checks in flight (fs/locks/flock/tree_deadlock.h). */
+    uv_timer_t deferred_timer; /* Starts the requests that kept_lock.c has deferred. */
+    unsigned n_tree_checks;    /* Deadlock checks in flight (fs/locks/flock/tree_deadlock.h). */
     /* The leader's holder probes that wait for fs_driver.take_requests(), newest first. */
     struct pending_probe *pending_probes;
     /* Try-locks and probes whose result depends on an interrupted wait. */

@@ -76,7 +76,8 @@ void fs_init(struct fs *fs,
     TAILQ_INIT(&fs->watch->poll_queue);
     TAILQ_INIT(&fs->flock->woken_requests);
     (void)uv_timer_init(loop, &fs->flock->wake_timer); /* Never fails. */
-    fs->flock->wake_timer.data = fs;
+    (void)uv_timer_init(loop, &fs->flock->deferred_timer);
+    fs->flock->wake_timer.data = fs->flock->deferred_timer.data = fs;
     fs->fences = fence_state_new(fs);
     job_signal_init(fs, journal);
     fs->jobs.stop_timer = (struct boot_timer){.cb = on_stop_timer, .arg = fs};

@@ -1,4 +1,6 @@
 """A loss stops only the processes that still rely on the lock, and a cleanup can take its own lock again."""
+import errno
+import fcntl
 import itertools
 import os
 import signal
@@ -191,20 +193,30 @@ def test_other_lock_of_a_holder_that_has_left_waits_for_the_job():
             assert "worker" not in taker.returned()
 
 
-def test_holder_that_has_left_waits_for_its_lost_lock_without_a_deadlock():
+def test_holder_that_has_left_waits_for_its_lost_lock_and_then_sees_only_real_deadlocks():
     code = (f"fd = lockf('job'); worker(); await_signal('holder'); {CLOSE}; await_signal('idle', signal.SIGUSR1); "
-            "lockf('job'); stay('again')")
-    with racing(f"{LONG_GRACE},{SHORT_SESSION}", "") as race, Job(race, code) as job:
-        job.pid("holder")
-        job.pid("worker")
-        race.gate.partition()
-        job.pid("idle")
-        race.gate.reconnect()
-        job.proceed()
-        wait_for(lambda: job.other.mount.read(job.other.lock_name("job"))["waiters"] == "1")
-        race.mounts[0].kill_daemon()
-        os.kill(job.pid("worker"), signal.SIGKILL)
-        job.pid("again")
+            "report('asking'); lockf('job'); await_signal('again', signal.SIGUSR1)\n"
+            "try: lockf('second')\nexcept OSError as e: stay(f'errno-{e.errno}')")
+    for crashes in False, True:
+        with racing(f"{LONG_GRACE},{SHORT_SESSION}", "") as race, Job(race, code) as job:
+            job.pid("holder")
+            job.pid("worker")
+            race.gate.partition()
+            job.pid("idle")
+            race.gate.reconnect()
+            job.proceed()
+            job.pid("asking")
+            time.sleep(WINDOW_S)
+            if crashes:
+                crash(race.mounts[0])
+            assert "again" not in job.pids()
+            os.kill(job.pid("worker"), signal.SIGKILL)
+            job.pid("again")
+            race.queue(lambda other=job.other: [fcntl.lockf(other.open(name, os.O_RDWR | os.O_CREAT), fcntl.LOCK_EX)
+                                                for name in ("second", "job")])
+            wait_for(lambda other=job.other: other.mount.read(other.lock_name("job"))["waiters"] == "1")
+            os.kill(job.pid("again"), signal.SIGUSR1)
+            job.pid(f"errno-{errno.EDEADLK}")
 
 
 def test_break_of_one_hold_stops_no_other_holder_of_the_name():
