@@ -58,7 +58,7 @@ static void note_read(const struct handle *h, const Hf__QueryReply *reply)
  * that has read or polled before is watching the name, and takes an empty text for a release. */
 static bool has_missed_report(const struct handle *h, const Hf__Node *node)
 {
-    bool was_held_at_open = h->seen != 0 && (h->snapshot != NULL || h->inode->kind == INODE_HOLD);
+    bool was_held_at_open = h->seen != 0 && (!h->is_writable || h->inode->kind == INODE_HOLD);
     bool was_used = h->has_report || h->was_locked || h->poll_number != 0;
     if (handle_is_plain(h) || !was_held_at_open || was_used)
         return false;
