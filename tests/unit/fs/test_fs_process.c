@@ -1,4 +1,4 @@
-/* Unit tests of fs/host/sys/process.c, fs/host/sys/open_files.c and fs/state/core/owner_id.c, with real processes. */
+/* Unit tests of fs/host/sys/process.h, fs/host/sys/open_files.c and fs/state/core/owner_id.c, with real processes. */
 
 #include <errno.h>
 #include <grp.h>
