@@ -90,8 +90,9 @@ static uint64_t second_patience_ns(const struct queue_check *l,
         uint64_t until_ns = blocked_until(l, h, v, t->path_sum);
         if (until_ns < since_ns + PATIENCE_NS)
             continue;
-        /* The ledger does not know when a partial release or a downgrade ended the conflict. */
-        if (h->has_parts || v->mode == LOCK_SHARED)
+        /* The ledger does not know when a partial release or a downgrade ended the conflict.  A yield
+         * also ends when clients with a higher limit than the waiter's fill the slots. */
+        if (h->has_parts || v->mode == LOCK_SHARED || (v->limit != 0 && h->limit > v->limit))
             until_ns = since_ns + PATIENCE_NS;
         if (until_ns - h->granted_ns < shortest_ns)
             shortest_ns = until_ns - h->granted_ns;

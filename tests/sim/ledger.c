@@ -72,6 +72,7 @@ static void token_granted(struct world *w, const struct lock_effect *e)
         .granted_ns = l->last_stamp_ns,
         .start = e->start,
         .end = e->end,
+        .limit = e->limit,
         .exclusive = e->mode == LOCK_EXCLUSIVE,
         .is_of_pool = pool_has_member(e->path),
         .has_parts = e->kind == LOCK_KIND_POSIX || e->kind == LOCK_KIND_OFD,

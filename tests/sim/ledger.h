@@ -57,6 +57,7 @@ struct token_record {
     size_t n_departures, n_departures_alloc;
     uint64_t granted_index;
     uint64_t granted_ns, start, end; /* As granted, like `exclusive`. */
+    uint32_t limit;                  /* Of a semaphore; otherwise 0. */
     bool exclusive;
     bool expired;
     bool was_renamed;
