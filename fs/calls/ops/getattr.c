@@ -153,11 +153,13 @@ static bool completes_create(fuse_req_t req, struct inode *inode)
 }
 
 /* Return true if the kernel would have cached the attributes of the last LOOKUP, had the mount not
- * prevented that to show each caller its own mode, or to keep the size of a snapshot. */
+ * prevented that to show each caller its own mode, or to keep the size of a snapshot.  The kernel also
+ * discards the attributes of a new inode if it has evicted another one during the LOOKUP, which is
+ * common while a program examines many leases. */
 static bool may_use_last_lookup(const struct fs *fs, const struct inode *inode)
 {
     if (inode->n_open == 0)
-        return inode_has_two_modes(inode);
+        return inode->kind == INODE_HOLD || inode_has_two_modes(inode);
     return inode->snapshot.n_readers > 0 && inode->size == 0 && !attr_changes_remotely(fs, inode);
 }
 

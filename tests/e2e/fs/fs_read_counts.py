@@ -78,6 +78,22 @@ def test_long_listing_looks_up_each_lock_once():
             assert time.monotonic() < deadline, f"{n_reads} reads for {n_locks} locks"
 
 
+def test_eviction_during_a_long_listing_costs_no_reads():
+    """The kernel discards the attributes of a LOOKUP if it evicts any inode of the mount meanwhile."""
+    def stat_all():
+        for name in names:
+            os.stat(m.path(name))
+
+    names = [f"job{i}" for i in range(500)]
+    with gated(QUIET) as (m, other, gate):
+        for name in names:
+            take(other.path(name))
+        # A delay of 10 ms costs another read, so the best attempt counts.
+        deadline = time.monotonic() + 60
+        while (n_reads := sum(map(bool, queries_during(gate, stat_all)))) > 1.04 * len(names):
+            assert time.monotonic() < deadline, f"{n_reads} reads for {len(names)} locks"
+
+
 def test_open_and_read_see_the_latest_note():
     with gated(QUIET) as (m, other, _):
         take(other.path("job"))
