@@ -10,7 +10,7 @@ from cluster import wait_for
 from races import SHORT_SESSION, WINDOW_S, check_all, paused, paused_supervisor, racing, syscall
 from stopping_jobs import Job, break_lock, next_daemon, seemingly_runnable, status_of
 
-# seconds: 50
+# seconds: 55
 OPTIONS = None
 PTRACE_SYSCALL = 24
 STEPS_MAX = 10000
@@ -23,6 +23,11 @@ def has_pidfd(pid, holder):
 
 def lists_children(pid, holder):
     return any(os.readlink(fd).endswith(f"/{holder}/children") for fd in Path(f"/proc/{pid}/fd").iterdir())
+
+
+def examines(pid, other):
+    return has_pidfd(pid, other) or any(os.readlink(fd).startswith(f"/proc/{other}/")
+                                        for fd in Path(f"/proc/{pid}/fd").iterdir())
 
 
 def run_until(pid, condition):
@@ -110,3 +115,21 @@ def test_scheduler_that_has_passed_its_lock_on_and_opened_the_file_again_is_spar
         race.settle()
         time.sleep(WINDOW_S)
         assert not job.is_signaled("scheduler") and not job.is_signaled("other")
+
+
+def test_scheduler_that_opens_the_file_again_during_the_supervisors_turn_is_spared():
+    """The supervisor's copy of the state does not know the new descriptor, which looks like the locked one."""
+    code = (f"""fd = flock('job'); start("stay('heir')"); {CLOSE}; await_signal('idle', signal.SIGUSR1); """
+            "opened('job'); stay('scheduler')")
+    with racing(f"lost=TERM,grace=10m,{SHORT_SESSION}", "") as race, Job(race, code) as job:
+        mount = race.mounts[0]
+        supervisor, daemon, scheduler = mount.process.pid, mount.daemon(), job.pid("idle")
+        job.pid("heir")
+        with paused(supervisor):
+            with seemingly_runnable(daemon), paused(daemon):
+                run_until(supervisor, lambda: examines(supervisor, scheduler))
+            job.wait_signaled("heir")
+            job.proceed()
+            job.pid("scheduler")
+        wait_for("the end of the supervisor's turn", 60, lambda: "sleeping" in status_of(supervisor)["State"])
+        assert not job.is_signaled("scheduler")
