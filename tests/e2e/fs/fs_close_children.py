@@ -77,9 +77,10 @@ def test_reads_of_a_close_do_not_depend_on_the_number_of_threads():
             with service(m.path(".wait=30s/job")) as call:
                 call(f"threads({n_threads})")
                 call("other(start)")
-                # The median omits a close that coincides with the mount's background reads.
-                costs[n_threads] = [statistics.median(cost(call, is_long) for _ in range(n))
-                                    for is_long, n in ((True, 3), (False, 9))]
+                # On a slow machine, most long closes coincide with the mount's background reads.  A read for
+                # each thread would show in all of them.
+                costs[n_threads] = [min(cost(call, True) for _ in range(3)),
+                                    statistics.median(cost(call, False) for _ in range(9))]
     assert all(many <= few + 5 and many < 30 for few, many in zip(costs[8], costs[60])), costs
 
 
