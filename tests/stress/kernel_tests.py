@@ -29,7 +29,7 @@ SHORT = """
     fs_timeouts.test_time_out lookup_outage release_outage wait_outage
 """.split()
 
-# Tests that User-mode Linux is too slow for, with the reason.  They run only if they are named.
+# Tests that User-mode Linux is too slow or too small for, with the reason.  They run only if they are named.
 TOO_SLOW = {
     "fs_acquire.test_exclusion": "six shells fork in a busy loop and starve the holder of the only processor",
     "fs_idioms.test_race": "four shells fork in a busy loop and starve the holder of the only processor",
@@ -44,6 +44,7 @@ TOO_SLOW = {
     "fs_unused_names.test_directories_are_forgotten": "creates 10,000 directories",
     "fs_unused_names.test_stored_files_and_their_reports_are_forgotten": "creates 10,000 files",
     "fs_unused_names.test_unlocked_names_are_forgotten": "locks 10,000 names",
+    "fs_user_limits.test_open_files_are_bounded": "opens 196,608 files, which exceeds the guest's fs.file-max",
     "fs_wait_access.test_modes_allow_the_same_users_as_holdfast_run": "starts more than 100 processes",
 }
 

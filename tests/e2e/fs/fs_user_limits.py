@@ -35,7 +35,8 @@ def shared_mount():
     """Yield a mount and a list of descriptors to close.  Root's lock must survive whatever another user does."""
     if os.getuid() != 0:
         raise unittest.SkipTest("needs root")
-    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    # Without systemd, the hard limit is 4,096, which is too low for LEAK_OPENS.
+    limit = max(resource.getrlimit(resource.RLIMIT_NOFILE)[1], OPEN_MAX // 12)
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
     with mounted("allow_other") as m:
         os.chmod(os.path.dirname(m.dir), 0o755)
