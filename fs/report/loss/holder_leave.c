@@ -145,16 +145,21 @@ void holder_leave_restored(struct fs *fs)
     }
 }
 
-/* A loss detaches an owner that has a request in flight.  Only a new owner can then record that the
- * descriptor is unlocked.  Return: that owner, or NULL. */
+/* Return the owner that records an unlock, or NULL.
+ *
+ * A loss detaches an owner that has a request in flight.  The descriptor then has no owner, or one
+ * without a process, on which that request has restarted and failed. */
 static struct lock_owner *
-replace_owner(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want)
+owner_for_unlock(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want)
 {
     const struct fuse_ctx *caller = fuse_req_ctx(req);
+    struct lock_owner *l = lock_owner_find_to_release(h, want->kind, owner);
+    if (l != NULL && l->process.pid != 0)
+        return l;
     if (!h->lost || !h->was_locked || want->start != 0 || want->end != RANGE_END)
-        return NULL;
+        return l;
     struct process_id process = process_of_thread(h->fs->processes, (uint32_t)caller->pid);
-    struct lock_owner *l = lock_owner_new(h, want->kind, owner, process);
+    l = l != NULL ? l : lock_owner_new(h, want->kind, owner, process);
     lock_owner_set_process(l, caller->uid, process);
     return l;
 }
@@ -183,8 +188,7 @@ void holder_leave_on_unlock(fuse_req_t req,
                             uint64_t owner,
                             const struct lock_want *want)
 {
-    struct lock_owner *l = lock_owner_find_to_release(h, want->kind, owner);
-    l = l != NULL ? l : replace_owner(req, h, owner, want);
+    struct lock_owner *l = owner_for_unlock(req, h, owner, want);
     if (l == NULL || !flock_unlocks_all(l, want))
         return;
     struct open_trace *t = open_trace_find(&l->file->fs->jobs.traces, l->handle->number);

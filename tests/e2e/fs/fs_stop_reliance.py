@@ -12,7 +12,7 @@ from gate import COMMAND
 from races import SHORT_SESSION, WINDOW_S, check_all, paused, paused_supervisor, racing
 from stopping_jobs import Job, break_lock, crash, is_working, seemingly_runnable, started
 
-# seconds: 55
+# seconds: 65
 OPTIONS = None
 GRACE, LONG_GRACE = "lost=TERM,grace=3s", "lost=TERM,grace=10m"
 WAIT = "opened('.wait=forever/job')"
@@ -158,6 +158,25 @@ def test_holder_leaves_after_a_crash_during_the_unlock_of_a_lost_lock():
         break_lock(job, "first")
         job.wait_lost("first")
         race.mounts[0].kill_daemon()
+        race.gate.release()
+        job.wait_exited("worker")
+        check_spared({"job": job}, "left")
+
+
+def test_holder_leaves_by_an_unlock_if_another_request_was_in_flight_at_the_loss():
+    code = ("import threading; fd = opened('job'); fcntl.lockf(fd, fcntl.LOCK_EX, 1); worker(); "
+            "await_signal('idle', signal.SIGUSR1)\n"
+            f"thread = threading.Thread(target=exec, args=({ignoring_errors('fcntl.lockf(fd, fcntl.LOCK_EX, 1, 5)')!r}, "
+            "globals())); thread.start(); await_signal('holder'); thread.join()"
+            f"{ignoring_errors('fcntl.lockf(fd, fcntl.LOCK_UN)')}stay('left')")
+    with racing("protect", "") as race, Job(race, code) as job:
+        job.pid("idle")
+        job.pid("worker")
+        race.gate.hold(COMMAND)
+        job.proceed()
+        wait_for(race.gate.held_requests)
+        break_lock(job, "job")
+        job.wait_lost("job")
         race.gate.release()
         job.wait_exited("worker")
         check_spared({"job": job}, "left")
