@@ -164,10 +164,11 @@ def test_holder_leaves_after_a_crash_during_the_unlock_of_a_lost_lock():
 
 
 def test_holder_leaves_by_an_unlock_if_another_request_was_in_flight_at_the_loss():
+    request = ignoring_errors("fcntl.lockf(fd, fcntl.LOCK_EX, 1, 5)")
     code = ("import threading; fd = opened('job'); fcntl.lockf(fd, fcntl.LOCK_EX, 1); worker(); "
-            "await_signal('idle', signal.SIGUSR1)\n"
-            f"thread = threading.Thread(target=exec, args=({ignoring_errors('fcntl.lockf(fd, fcntl.LOCK_EX, 1, 5)')!r}, "
-            "globals())); thread.start(); await_signal('holder'); thread.join()"
+            "await_signal('idle', signal.SIGUSR1); "
+            f"thread = threading.Thread(target=exec, args=({request!r}, globals())); "
+            "thread.start(); await_signal('holder'); thread.join()"
             f"{ignoring_errors('fcntl.lockf(fd, fcntl.LOCK_UN)')}stay('left')")
     with racing("protect", "") as race, Job(race, code) as job:
         job.pid("idle")
