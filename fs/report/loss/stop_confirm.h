@@ -9,7 +9,9 @@
  * | lease               | The mount has found the job, or the holder has tried to release it.       |
  *
  * The exit of a job closes its descriptors, so a lock that is still open has a user that the mount could
- * not find.  Without evidence, the mount sends nothing, and the lock moves at its expiry.
+ * not find.  Without evidence, the mount sends nothing, and the lock moves at its expiry.  That also
+ * happens to a lease if a live upgrade falls between the signal to its job and the next commit: only the
+ * old supervisor's journal shows that the job was found.
  *
  * After an outage, the mount cannot tell a break from another loss, and confirms each.  That has no
  * effect on a lock that was not broken. */

@@ -70,6 +70,10 @@ def test_confirmation_survives_a_restart():
             for label, job in jobs.items():
                 break_lock(job, LOCKS[label][0])
                 job.wait_exited("holder")
+            # The signal precedes the commit.  An upgrade between the two loses the evidence that the job of
+            # a lease was found, so that lease would move only at its expiry.
+            if restart is upgrade:
+                race.settle()
             restart(race.mounts[0])
             check_freed_by_the_last_exit(jobs, LOCKS)
 
