@@ -31,12 +31,11 @@ sys.stdin.read()
 
 
 @contextlib.contextmanager
-def shared_mount():
+def shared_mount(descriptors=0):
     """Yield a mount and a list of descriptors to close.  Root's lock must survive whatever another user does."""
     if os.getuid() != 0:
         raise unittest.SkipTest("needs root")
-    # Without systemd, the hard limit is 4,096, which is too low for LEAK_OPENS.
-    limit = max(resource.getrlimit(resource.RLIMIT_NOFILE)[1], OPEN_MAX // 12)
+    limit = max(resource.getrlimit(resource.RLIMIT_NOFILE)[1], descriptors)
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
     with mounted("allow_other") as m:
         os.chmod(os.path.dirname(m.dir), 0o755)
@@ -155,7 +154,8 @@ def test_unread_control_files_are_bounded():
 
 
 def test_open_files_are_bounded():
-    with shared_mount() as (m, _), contextlib.ExitStack() as stack:
+    # Without systemd, the hard limit is 4,096, which is too low for LEAK_OPENS.
+    with shared_mount(descriptors=OPEN_MAX // 12) as (m, _), contextlib.ExitStack() as stack:
         leaks = [stack.enter_context(subprocess.Popen([sys.executable, "-c", LEAK_OPENS, m.dir], stdin=subprocess.PIPE,
                                                       stdout=subprocess.PIPE)) for _ in range(16)]
         assert [leak.stdout.readline() for leak in leaks] == [b"\n"] * 16
