@@ -76,6 +76,27 @@ static uint64_t blocked_until(const struct queue_check *l,
     return 0;
 }
 
+/* Return true if semaphore hold `h` has a higher limit than the waiter, and has shared its path
+ * with enough other holds to fill the slots. */
+static bool may_have_filled_slots(const struct ledger *ledger,
+                                  const struct token_record *h,
+                                  const struct lock_waiter_view *v)
+{
+    uint32_t n_holds = 0, limit = h->limit;
+    if (v->limit == 0 || h->limit <= v->limit)
+        return false;
+    for (const struct token_record *o = ledger->tokens; o < ledger->tokens + ledger->n_tokens;
+         o++) {
+        if (o->path_sum != h->path_sum || o->limit == 0 ||
+            (o->ended_ns != 0 && o->ended_ns < h->granted_ns) ||
+            (h->ended_ns != 0 && h->ended_ns < o->granted_ns))
+            continue;
+        n_holds++;
+        limit = o->limit < limit ? o->limit : limit;
+    }
+    return n_holds >= limit;
+}
+
 /* Return a lower bound of the waiter's patience after its first yield: twice the lowest age at
  * which a hold that can have caused the yield stopped blocking it. */
 static uint64_t second_patience_ns(const struct queue_check *l,
@@ -92,7 +113,7 @@ static uint64_t second_patience_ns(const struct queue_check *l,
             continue;
         /* The ledger does not know when a partial release or a downgrade ended the conflict.  A yield
          * also ends when clients with a higher limit than the waiter's fill the slots. */
-        if (h->has_parts || v->mode == LOCK_SHARED || (v->limit != 0 && h->limit > v->limit))
+        if (h->has_parts || v->mode == LOCK_SHARED || may_have_filled_slots(ledger, h, v))
             until_ns = since_ns + PATIENCE_NS;
         if (until_ns - h->granted_ns < shortest_ns)
             shortest_ns = until_ns - h->granted_ns;
