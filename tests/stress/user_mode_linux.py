@@ -52,7 +52,9 @@ class Kernel:
         (self.release,) = os.listdir(self.directory + "/lib/modules")
 
     def argv(self, work, job):
-        return [self.directory + "/usr/bin/linux.uml", "mem=1536M", "uml_dir=" + work, "root=/dev/root",
+        # User-mode Linux 6.12 panics when a process with an io_uring, such as Node.js, is killed.
+        settings = ["sysctl.kernel.io_uring_disabled=2"] * self.release.startswith("6.12.")
+        return [self.directory + "/usr/bin/linux.uml", "mem=1536M", "uml_dir=" + work, "root=/dev/root", *settings,
                 "rootfstype=hostfs", "rootflags=/", "ro", "con=null", "con0=null,fd:1", "quiet", "loglevel=1",
                 "init=" + os.path.abspath(__file__), "--", job]
 
