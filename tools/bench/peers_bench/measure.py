@@ -58,7 +58,7 @@ from peers_bench.table import FAILOVER, LEADER_ROWS, Figures, Rows, expected_fig
 import cluster as lib  # type: ignore[import]  # harness sets the import path.
 
 WAITING, GAP_CLIENTS = 16, 9
-WARM_UP_LIMIT_S = 120
+WARM_UP_LIMIT_S = 360  # Three JVMs on two idle cores need 80 to more than 120 s.
 THREADS = ("--threads-of", "65534")  # Threads of an unprivileged user.
 SETTLE_S = 0.5  # Delay before measuring an idle service.
 GAP_TIMEOUT_MS = 300  # After this timeout a client tries the next server.
