@@ -350,7 +350,8 @@ static bool tells_of_inode(const struct kernel_call *c)
 
 void kernel_note_cause(struct kernel *k, uint64_t unique, int error)
 {
-    struct kernel_call *c = find_read(k, unique);
+    /* The simulator frees a killed daemon by closing its client, which fails the open requests. */
+    struct kernel_call *c = k->site->is_dead ? NULL : find_read(k, unique);
     if (c != NULL)
         c->cause = error;
 }

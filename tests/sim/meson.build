@@ -171,6 +171,7 @@ foreach name, args : {
   'sim-quick-expiry-during-kill': ['--seeds', '2400953-2400953', '--jobs'],
   'sim-quick-wait-for-kept-lock': ['--seeds', '2400600-2400600', '--mounts'],
   'sim-quick-wait-for-kept-shared-lock': ['--seeds', '2400758-2400758', '--waits'],
+  'sim-quick-refusal-before-two-kills': ['--seeds', '6360020015-6360020015', '--waits'],
   'sim-quick-yield-to-higher-limit': ['--seeds', '2400081-2400081', '--reads'],
   'sim-quick-replaced-new-leader': ['--seeds', '9220745-9220745', '--mounts'],
   'sim-quick-pool-waiter': ['--seeds', '8602935-8602935', '--mounts'],
